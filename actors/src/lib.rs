@@ -1,62 +1,50 @@
-//! Devices alive in memory: the actor layer of Roost.
-//!
-//! On the node that leads a partition, a partition actor activates one device actor per active
-//! device and keeps its sessions honest. On every node, links carry what the node's devices say
-//! to the leaders, and clients answer for the whole hub.
+//! The hub layer of Roost: sessions, leaders and clients, on top of replicated partitions.
 //!
 //! ```text
-//!   edge E                          leader L                            node A
-//!   DeviceClient ── Request ──►  PartitionActor ──► DeviceActor   ◄── HubClient
-//!        └── Link ── frames ──►  ingest ──► proposer ──► log
+//!   edge E                          leader L                             node A
+//!   DeviceClient ── request ──►  partition actor ──► device actor   ◄── HubClient
+//!        └── link ── frames ──►  proposer ──► log
 //! ```
+//!
+//! The crate has six rooms, and imports point one way: `edge`, `leader`, `client` → `ask` → `node`
+//! → `wire`. The first three never import each other. `system` starts them for one hub, and
+//! [`Hubs`] does so for each.
+//!
+//! | room | content |
+//! |---|---|
+//! | `edge` | the device side, at the node that holds the socket |
+//! | `leader` | a partition's leader: actors, proposals, duties |
+//! | `client` | the service side, at any node |
+//! | `ask` | sends a request to a node or to a leader |
+//! | `node` | a node's state for one hub |
+//! | `wire` | requests, answers and the types in them |
+//!
+//! # Adding a feature
+//!
+//! A feature has one file, of the same name, in each room that it needs; `twin` is an example.
+//!
+//! 1. Define its requests in `wire`, and give each a row in the table there.
+//! 2. Implement `ServeAtLeader`, `ServeAtDevice` or `ServeAtNode`, as the row says. The crate does
+//!    not compile without it.
+//! 3. Send the requests with `ask::leader` or `ask::node`, from [`HubClient`] or [`DeviceClient`].
+//! 4. A new command of the log implements `Proposal`. Background work of a leader is a line in
+//!    `leader/duties.rs`.
 
-pub mod auth;
-mod census;
+mod ask;
 pub mod client;
-mod context;
-mod credential;
-mod delivery;
-mod device;
-mod device_client;
-mod directory;
-mod ingest;
-mod invocations;
-mod leadership;
-mod link;
-mod metrics;
-mod offload;
-mod partition;
-mod query;
-mod random;
-mod read;
-mod readers;
-mod reading;
-mod registry;
-mod reply;
-mod route;
-mod session;
-mod settings;
+mod edge;
+mod hubs;
+mod leader;
+mod node;
+mod released;
 mod system;
-mod trouble;
-mod twin;
-mod uphold;
 mod wire;
 
-pub use client::{
-    BulkOperation, Checkpoint, ConnectionView, EnqueuedMessage, EventPage, HubClient, HubError,
-    IdentityDraft, IdentityView, KeptLetter, MessageDraft, MethodAnswer, MethodCall, PartitionInfo,
-    PolicyDraft, QueryExplanation, QueryPage, ReadFrom, ReceivedFeedback, ReceivedMessage,
-    RegistryStatistics, SessionView, StoredEvent, WaitingMessage,
-};
-pub use context::Timings;
-pub use credential::Credential;
-pub use delivery::{Delivery, MethodReply, MethodRequest};
-pub use device_client::{AttachOptions, DeviceClient, Receipt};
-pub use link::SendFailure;
-pub use metrics::describe;
-pub use readers::ReaderSeat;
-pub use roost_partition::{PutMode, WhichKey};
-pub use session::{CloseReason, SessionSlot, Sessions};
-pub use settings::Settings;
+pub use client::*;
+pub use edge::*;
+pub use hubs::Hubs;
+pub use node::settings::Settings;
+pub use node::timings::Timings;
+pub use node::{auth, describe};
+pub use released::*;
 pub use system::ActorSystem;
-pub use trouble::{Trouble, TroubleKind};

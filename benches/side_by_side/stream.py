@@ -9,8 +9,8 @@ from systems import Roost
 
 # Connections and window of the senders.
 CASES = [(50, 1), (50, 16)]
-# Partitions that one connection reads; a development hub has sixteen.
-PARTITIONS = [1, 16]
+# Partitions that one connection reads; a development hub has four.
+PARTITIONS = [1, 4]
 SENDERS = (("MQTT", "publish"), ("AMQP", "amqp-publish"))
 
 Sent = dict[tuple[str, table.Case], Throughput]

@@ -41,8 +41,9 @@ class System:
 class Roost(System):
     """Three nodes, started as a developer would."""
 
-    def __init__(self, binary: Path):
+    def __init__(self, binary: Path, partitions: int | None = None):
         self.binary = binary
+        self.shape = ["--partitions", str(partitions)] if partitions else []
         self.folder = DATA / "roost"
         self.log = DATA / "roost.log"
         self.file = self.folder / "dev.json"
@@ -55,7 +56,7 @@ class Roost(System):
         )
 
     def start(self) -> None:
-        self.run(["--fresh"])
+        self.run(["--fresh", *self.shape])
 
     def resume(self) -> None:
         """Starts it with the data that it had when it was stopped."""

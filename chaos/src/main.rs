@@ -133,10 +133,10 @@ struct NemesisArguments {
     /// Faults go on for this long; each comes once at least.
     #[arg(long, default_value_t = 0)]
     minutes: u64,
-    /// What is done, in this order; everything if nothing is said. What this machine permits must take hold.
+    /// The faults, in this order; all by default. Each that this machine permits must take hold.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<nemesis::Fault>,
-    /// What must take hold even where this machine does not permit it, or the run has failed.
+    /// Faults that must take hold even where this machine does not permit them, or the run fails.
     #[arg(long, value_delimiter = ',')]
     required: Vec<nemesis::Fault>,
     /// Only tell how long devices waited, whatever the goals: for a machine that is busy with other things.

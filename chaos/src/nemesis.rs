@@ -148,13 +148,13 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
             partitions: PARTITIONS,
             events: &["twinChangeEvents"],
             limits: LIMITS,
-            // What was read may go, and does in a long run; the rest of a disk is for logs, and for files whose
+            // Events that were read may go, and do in a long run; the rest of a disk is for logs, and for files whose
             // rows are dead.
             retention: (disk / 8 / u64::from(PARTITIONS)).max(MIN_RETENTION_BYTES),
             logs,
         };
         let issuing = match sets_clocks {
-            // Whose clock is days behind must take the others' certificates for valid all the same.
+            // A node whose clock is days behind must still accept the others' certificates.
             true => Clocks::days_ago(CERTIFICATE_DAYS),
             false => Vec::new(),
         };
@@ -192,7 +192,7 @@ async fn start(plan: &Plan, ground: Ground, mut fleet: Fleet) -> anyhow::Result<
     ))
 }
 
-/// What this machine does not permit, in words.
+/// The capabilities that this machine lacks, in words.
 fn limits(plan: &Plan, ground: &Ground) -> Vec<String> {
     let mut limits = Vec::new();
     if let Err(why) = ground.network() {

@@ -1,11 +1,11 @@
-//! A hub in a box: nodes, disks, network and time are simulated, the hub's code is not.
+//! A cluster in a box: nodes, disks, network and time are simulated, the hub's code is not.
 //!
 //! ```text
 //!             World ── one millisecond at a time
-//!   SimNetwork ◄─┬─► SimNode: a runtime of its own, paused time ── Cluster, ActorSystem, Edge
+//!   SimNetwork ◄─┬─► SimNode: a runtime of its own, paused time ── Cluster, Hubs, Edge
 //!                │       └─ Disk: writes the log when it says so
 //!   Nemesis ─────┤   crashes, pauses, partitions, clocks, disks
-//!   Workload ────┘   clients at every node ──► History ──► invariants
+//!   SimHubs ─────┘   per hub a Workload: clients at every node ──► History ──► invariants
 //! ```
 //!
 //! One thread does everything in an order that follows from the seed, so a seed twice gives the same
@@ -17,6 +17,7 @@ mod clock;
 mod disk;
 mod drill;
 mod history;
+mod hubs;
 mod invariant;
 mod nemesis;
 mod network;

@@ -28,8 +28,8 @@ async fn nothing_acknowledged_is_lost_when_the_busiest_node_is_killed_ten_times(
         broken.len(),
         broken.join("\n")
     );
-    // Of 16 partitions, three each.
-    assert_eq!(report.replicas.compared, 48);
+    // Three replicas of each of the default 4 partitions.
+    assert_eq!(report.replicas.compared, 12);
     assert!(
         report.findings.acked > 10_000,
         "too little was written to tell anything"

@@ -1,4 +1,4 @@
-//! What an operator relies on, with three real nodes that have nothing else to do: wrong clocks cost nothing, and
+//! Promises to operators, with three real nodes that have nothing else to do: wrong clocks cost nothing, and
 //! a node that has lost the others says so.
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -22,7 +22,7 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 const NODES: u64 = 3;
 const PARTITIONS: u16 = 16;
 const DEVICES: usize = 18;
-/// Of each device.
+/// Events of each device.
 const EVENTS: usize = 30;
 const MESSAGES: usize = 4;
 const TWO_DAYS: i32 = 2 * 24 * 60 * 60;
@@ -36,7 +36,7 @@ const NOTICED: Patience = Patience {
     interval: Duration::from_millis(20),
 };
 
-/// What `roost cluster status` says of it.
+/// Its description in `roost cluster status`.
 const LOST: &str = "the meta group has no leader";
 
 fn prepare(name: &str, last: u8) -> anyhow::Result<Fleet> {

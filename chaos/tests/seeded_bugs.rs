@@ -7,10 +7,10 @@ use roost_engine::SeededBug;
 /// Seeds that are tried before a bug counts as not found.
 const SEEDS: u64 = 40;
 
-/// Of a cluster that does not serve again.
+/// Part of the breach of a cluster that does not serve again.
 const NOT_HEALED: &str = "after every fault was taken away";
 
-/// What a run of this seed says is broken.
+/// The breaches that a run of this seed reports.
 fn broken(seed: u64, bug: Option<SeededBug>) -> Vec<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_roost-chaos"));
     command.args(["sim", "--seed", &seed.to_string()]);

@@ -37,6 +37,16 @@ fn the_same_seed_gives_the_same_history_byte_for_byte() {
 }
 
 #[test]
+fn a_run_in_which_a_hub_is_deleted_and_created_again_is_the_same_twice() {
+    let mut runs = (20..120).map(|seed| (seed, simulate(seed, 3)));
+    let (seed, one) = runs
+        .find(|(_, run)| String::from_utf8_lossy(&run.stdout).contains("[hub 2] created"))
+        .expect("a seed that creates a hub again");
+    assert_sound(seed, &one);
+    assert!(one.stdout == simulate(seed, 3).stdout, "two runs differ");
+}
+
+#[test]
 fn no_seed_breaks_a_promise() {
     for seed in 100..108 {
         assert_sound(seed, &simulate(seed, 10));

@@ -8,6 +8,8 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
+use bincode::de::Decoder;
+use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use roost_model::codec::{self, CodecError, Version};
@@ -16,10 +18,10 @@ use roost_partition::{Export, PartitionError, Reader};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, FIRST_UNIT};
-use crate::meta::{self, NewUnit};
+use crate::hub::Hub;
+use crate::meta::{self, HubCertificate, NewUnit};
 use crate::rpc::{Lane, Stream};
-use crate::{blocking, kinds};
+use crate::{blocking, message_kinds};
 
 const VERSION: u8 = 1;
 /// For a replica to learn that it is up to date.
@@ -28,7 +30,7 @@ const PAGE_BYTES: usize = 512 << 10;
 /// Pieces that are read ahead of the socket.
 const READ_AHEAD: usize = 2;
 
-/// What a backup asks for. The order of variants is the encoding: append only.
+/// A part of a backup. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum BackupPart {
     /// One piece: a [`HubRecord`].
@@ -39,9 +41,8 @@ pub enum BackupPart {
     Events(PartitionId, Range<SequenceNumber>),
 }
 
-/// What the meta group knows of a hub, without the nodes.
-#[derive(Debug, Clone, PartialEq, Encode, Decode)]
-#[bincode(decode_context = "Version")]
+/// A hub's record in the meta group, without its placement.
+#[derive(Debug, Clone, PartialEq)]
 pub struct HubRecord {
     /// The identity of the cluster that it was read from.
     pub cluster: u128,
@@ -49,6 +50,8 @@ pub struct HubRecord {
     pub at: Timestamp,
     /// Partitions, copies, settings, policies, authorities and consumer groups.
     pub unit: NewUnit,
+    /// The hub's own certificate with its key.
+    pub certificate: Option<HubCertificate>,
 }
 
 /// Why a part cannot be read at the moment.
@@ -72,9 +75,13 @@ enum Source {
 // === impl HubRecord ===
 
 impl HubRecord {
-    /// Its bytes, which begin with the version of the meta state.
+    /// Its bytes, in the oldest version of the meta state that can hold it.
     pub fn to_bytes(&self) -> Bytes {
-        codec::encode(meta::VERSION, self).into()
+        let fields = (self.cluster, self.at, &self.unit);
+        match &self.certificate {
+            None => codec::encode(meta::version_of(Level(2)), &fields).into(),
+            own => codec::encode(meta::version_of(Level::HUBS), &(fields, own)).into(),
+        }
     }
 
     /// # Errors
@@ -84,9 +91,20 @@ impl HubRecord {
     }
 }
 
-// === impl Cluster ===
+impl Decode<Version> for HubRecord {
+    fn decode<D: Decoder<Context = Version>>(decoder: &mut D) -> Result<HubRecord, DecodeError> {
+        Ok(HubRecord {
+            cluster: Decode::decode(decoder)?,
+            at: Decode::decode(decoder)?,
+            unit: Decode::decode(decoder)?,
+            certificate: meta::decode_since(Level::HUBS, decoder)?,
+        })
+    }
+}
 
-impl Cluster {
+// === impl Hub ===
+
+impl Hub {
     /// The pieces of a part, with everything that was acknowledged before the call. The last one is empty.
     ///
     /// # Errors
@@ -112,7 +130,7 @@ impl Cluster {
         };
         let mut reason = BackupUnavailable::NoLeader(group);
         for node in others {
-            match self.network().newest_level(node) {
+            match self.shared().network.newest_level(node) {
                 None => {}
                 Some(Level::FIRST) => reason = BackupUnavailable::OldRelease(node),
                 Some(_) => {
@@ -127,7 +145,7 @@ impl Cluster {
 
     async fn backup_here(&self, part: &BackupPart) -> Option<mpsc::Receiver<Bytes>> {
         let reader = async |id: PartitionId| {
-            let replica = self.replicas_abreast(&[id], PATIENCE).await?.pop()?;
+            let replica = self.caught_up_replicas(&[id], PATIENCE).await?.pop()?;
             Some(replica.reader().clone())
         };
         let source = match part {
@@ -140,13 +158,14 @@ impl Cluster {
             BackupPart::Events(id, range) => Source::Events(reader(*id).await?, range.clone()),
         };
         let (send, pieces) = mpsc::channel(READ_AHEAD);
-        tokio::spawn(async move { source.send_all(send).await.map_err(log_failure) });
+        self.spawn(async move { source.send_all(send).await.unwrap_or_else(log_failure) });
         Some(pieces)
     }
 
     async fn backup_at(&self, node: NodeId, part: &BackupPart) -> Option<mpsc::Receiver<Bytes>> {
-        let header = codec::encode(VERSION, part).into();
-        let stream = self.network().open(node, Lane::Bulk, kinds::BACKUP, header);
+        let (kind, header) =
+            self.envelope(message_kinds::BACKUP, codec::encode(VERSION, part).into());
+        let stream = self.shared().network.open(node, Lane::Bulk, kind, header);
         let mut stream = stream.await.ok()?;
         let mut piece = stream.recv().await.ok()??;
         let (send, pieces) = mpsc::channel(READ_AHEAD);
@@ -171,16 +190,17 @@ impl Cluster {
         let meta = shared.meta_state();
         Some(HubRecord {
             cluster: meta.cluster?,
-            at: self.clock().now(),
-            unit: meta.units.get(&FIRST_UNIT)?.without_placement(),
+            at: self.cluster().clock().now(),
+            unit: meta.units.get(&self.id())?.without_placement(),
+            certificate: meta.certificates.get(&self.id()).cloned(),
         })
     }
 }
 
-/// Answers [`kinds::BACKUP`]. A node that cannot drops the stream, and the peer asks another one.
-pub(crate) async fn serve_peer(cluster: Cluster, header: Bytes, mut stream: Stream) -> Option<()> {
+/// Answers [`message_kinds::BACKUP`]. A node that cannot drops the stream, and the peer asks another one.
+pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
     let (_, part) = codec::decode::<BackupPart>(VERSION, &header).ok()?;
-    let mut pieces = cluster.backup_here(&part).await?;
+    let mut pieces = hub.backup_here(&part).await?;
     while let Some(piece) = pieces.recv().await {
         stream.send(piece).await.ok()?;
     }

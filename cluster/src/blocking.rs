@@ -5,6 +5,8 @@ use std::io;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use tokio::runtime::{Handle, RuntimeFlavor};
+
 thread_local! {
     /// How long such work takes on this thread, if it is done in place.
     static IN_PLACE: Cell<Option<Duration>> = const { Cell::new(None) };
@@ -46,7 +48,8 @@ pub fn set_pace(pace: Duration) {
 
 /// Does work that blocks on the thread that runs this task, which gives its other tasks away first.
 pub(crate) fn here<T>(work: impl FnOnce() -> T) -> T {
-    if IN_PLACE.get().is_some() {
+    // A runtime of one thread, as the simulation's, has no other to give them to.
+    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         work()
     } else {
         tokio::task::block_in_place(work)

@@ -9,23 +9,35 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::future::join_all;
-use roost_model::{NodeId, codec};
+use roost_model::codec::{self, Version};
+use roost_model::{Level, NodeId};
 
 use crate::blocking;
 use crate::clock::Clock as _;
-use crate::cluster::Shared;
 use crate::group::Role;
-use crate::inbound::ProbeAnswer;
-use crate::kinds;
-use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, NewUnit, VERSION};
+use crate::message_kinds;
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, NewUnit, VERSION, version_of};
+use crate::shared::Shared;
+use crate::start::Start;
 use crate::upgrade::UpgradeError;
 
 const PROBE_EVERY: Duration = Duration::from_millis(100);
 const PROBE_DEADLINE: Duration = Duration::from_secs(1);
 /// How often a new cluster tries to begin at the newest level.
 const LEVEL_ATTEMPTS: usize = 60;
+
+/// The answer to a peer that asks whether the cluster exists.
+#[derive(Debug, Clone, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+struct ProbeAnswer {
+    /// This node's meta replica belongs to a cluster already.
+    initialized: bool,
+    /// The last start of the caller that the cluster has let in.
+    caller: Option<Start>,
+}
 
 pub(crate) async fn run(shared: Arc<Shared>, first_unit: NewUnit) {
     if !shared.meta_initialized().await {
@@ -85,13 +97,25 @@ async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeA
         .iter()
         .filter(|peer| **peer != shared.me)
         .map(|peer| async move {
-            let call = shared
-                .network
-                .call(*peer, kinds::PROBE, Bytes::new(), PROBE_DEADLINE);
+            let call =
+                shared
+                    .network
+                    .call(*peer, message_kinds::PROBE, Bytes::new(), PROBE_DEADLINE);
             let answer = codec::decode_versioned::<ProbeAnswer>(VERSION, &call.await.ok()?);
             Some((*peer, answer.ok()?))
         });
     join_all(calls).await.into_iter().flatten().collect()
+}
+
+/// Answers [`message_kinds::PROBE`].
+pub(crate) async fn answer_probe(shared: &Shared, caller: NodeId) -> Bytes {
+    let known = shared.meta_state();
+    let answer = ProbeAnswer {
+        initialized: shared.meta_initialized().await,
+        caller: known.nodes.get(&caller).map(|record| record.start),
+    };
+    // Of a node of any release.
+    codec::encode(version_of(Level::FIRST), &answer).into()
 }
 
 async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {

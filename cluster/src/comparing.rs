@@ -19,10 +19,9 @@ use roost_model::{NodeId, PartitionId, codec};
 use serde::Serialize;
 
 use crate::blocking;
-use crate::cluster::{Cluster, FIRST_UNIT, Shared};
-use crate::inbound::{NOT_READY, refused};
-use crate::kinds;
-use crate::raft::server::MALFORMED;
+use crate::hub::Hub;
+use crate::message_kinds;
+use crate::refusal::{MALFORMED, NOT_READY, refused};
 use crate::rpc::Refused;
 
 const VERSION: u8 = 1;
@@ -66,16 +65,16 @@ struct Question {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-struct Told {
+struct ReplicaChecksum {
     /// The last applied entry.
     applied: u64,
     /// None when none was asked for, or the entry was not the last one any more, or did not come.
     checksum: Option<u64>,
 }
 
-// === impl Cluster ===
+// === impl Hub ===
 
-impl Cluster {
+impl Hub {
     /// Has every replica of a partition read all its rows, as of the same entry.
     ///
     /// # Errors
@@ -85,13 +84,13 @@ impl Cluster {
         partition: PartitionId,
     ) -> Result<Comparison, ComparisonError> {
         let shared = self.shared();
-        let holders = shared.meta_state().replicas(FIRST_UNIT, partition).to_vec();
+        let holders = shared.meta_state().replicas(self.id(), partition).to_vec();
         for ahead in AHEAD {
-            let far = shared.ask_holders(&holders, partition, None).await;
+            let far = self.ask_holders(&holders, partition, None).await;
             let newest = far.values().flatten().map(|told| told.applied).max();
             let newest = newest.ok_or(ComparisonError::Silent(partition))?;
             let at = newest + ahead;
-            let told = shared.ask_holders(&holders, partition, Some(at)).await;
+            let told = self.ask_holders(&holders, partition, Some(at)).await;
             if let Some(replicas) = checksums(&told) {
                 return Ok(Comparison {
                     partition: partition.get(),
@@ -102,37 +101,20 @@ impl Cluster {
         }
         Err(ComparisonError::Restless(partition))
     }
-}
 
-/// What everybody who answered has told; none if one of them has no checksum, or nobody answered.
-fn checksums(told: &BTreeMap<u64, Option<Told>>) -> Option<BTreeMap<u64, Option<String>>> {
-    let mut answers = told.values().flatten().peekable();
-    answers.peek()?;
-    let whole = answers.all(|told| told.checksum.is_some());
-    let digits = |told: &Told| told.checksum.map(|sum| format!("{sum:016x}"));
-    whole.then(|| {
-        let told = told.iter();
-        told.map(|(node, told)| (*node, told.as_ref().and_then(digits)))
-            .collect()
-    })
-}
-
-// === impl Shared ===
-
-impl Shared {
     async fn ask_holders(
         &self,
         holders: &[NodeId],
         partition: PartitionId,
         at: Option<u64>,
-    ) -> BTreeMap<u64, Option<Told>> {
+    ) -> BTreeMap<u64, Option<ReplicaChecksum>> {
         let question = Question {
             partition: partition.get(),
             at,
         };
         let asked = holders.iter().map(async |node| {
-            let told = match *node == self.me {
-                true => self.tell(question).await.ok(),
+            let told = match *node == self.shared().me {
+                true => self.local_checksum(question).await.ok(),
                 false => self.ask_holder(*node, question).await,
             };
             (node.get(), told)
@@ -140,26 +122,27 @@ impl Shared {
         join_all(asked).await.into_iter().collect()
     }
 
-    async fn ask_holder(&self, node: NodeId, question: Question) -> Option<Told> {
+    async fn ask_holder(&self, node: NodeId, question: Question) -> Option<ReplicaChecksum> {
         let deadline = match question.at {
             None => ASK_DEADLINE,
             Some(_) => READING,
         };
         let bytes = codec::encode(VERSION, &question).into();
-        let answer = self.network.call(node, kinds::CHECKSUM, bytes, deadline);
-        let told = codec::decode::<Told>(VERSION, &answer.await.ok()?);
+        let (kind, bytes) = self.envelope(message_kinds::CHECKSUM, bytes);
+        let answer = self.shared().network.call(node, kind, bytes, deadline);
+        let told = codec::decode::<ReplicaChecksum>(VERSION, &answer.await.ok()?);
         told.ok().map(|(_, told)| told)
     }
 
-    /// What this node's replica has to say.
-    async fn tell(&self, question: Question) -> Result<Told, Refused> {
+    /// The position and checksum of this node's replica.
+    async fn local_checksum(&self, question: Question) -> Result<ReplicaChecksum, Refused> {
         let partition = PartitionId(question.partition);
-        let hosted = self.partitions.read().get(&partition).cloned();
+        let hosted = self.partition(partition);
         let hosted = hosted.ok_or_else(|| refused(NOT_READY, "no replica of it is open here"))?;
         let reader = hosted.reader().clone();
         let applied = reader.position().map_or(0, |last| last.index);
         let Some(at) = question.at else {
-            return Ok(Told {
+            return Ok(ReplicaChecksum {
                 applied,
                 checksum: None,
             });
@@ -167,15 +150,30 @@ impl Shared {
         let read = blocking::run(move || reader.fingerprint_at(at, PATIENCE)).await;
         let read = read.map_err(|error| refused(NOT_READY, error))?;
         let checksum = read.map_err(|error| refused(NOT_READY, error))?;
-        Ok(Told { applied, checksum })
+        Ok(ReplicaChecksum { applied, checksum })
     }
 }
 
-/// Answers [`kinds::CHECKSUM`].
-pub(crate) async fn answer(shared: &Shared, question: Bytes) -> Result<Bytes, Refused> {
+/// The checksums by node; none if an answer has no checksum, or no node answered.
+fn checksums(
+    told: &BTreeMap<u64, Option<ReplicaChecksum>>,
+) -> Option<BTreeMap<u64, Option<String>>> {
+    let mut answers = told.values().flatten().peekable();
+    answers.peek()?;
+    let whole = answers.all(|told| told.checksum.is_some());
+    let digits = |told: &ReplicaChecksum| told.checksum.map(|sum| format!("{sum:016x}"));
+    whole.then(|| {
+        let told = told.iter();
+        told.map(|(node, told)| (*node, told.as_ref().and_then(digits)))
+            .collect()
+    })
+}
+
+/// Answers [`message_kinds::CHECKSUM`].
+pub(crate) async fn answer_checksum(hub: &Hub, question: Bytes) -> Result<Bytes, Refused> {
     let question = codec::decode::<Question>(VERSION, &question);
     let (_, question) = question.map_err(|error| refused(MALFORMED, error))?;
-    Ok(codec::encode(VERSION, &shared.tell(question).await?).into())
+    Ok(codec::encode(VERSION, &hub.local_checksum(question).await?).into())
 }
 
 #[cfg(test)]
@@ -185,12 +183,12 @@ mod tests {
     #[test]
     fn replicas_are_compared_when_all_that_answer_were_at_the_entry() {
         let told = |checksum| {
-            Some(Told {
+            Some(ReplicaChecksum {
                 applied: 7,
                 checksum,
             })
         };
-        let sums = |told: [Option<Told>; 3]| checksums(&(1..).zip(told).collect());
+        let sums = |told: [Option<ReplicaChecksum>; 3]| checksums(&(1..).zip(told).collect());
         let all = sums([told(Some(5)), told(Some(0xabc)), None]).unwrap();
         let digits = |text: &str| Some(text.to_owned());
         let expected = [digits("0000000000000005"), digits("0000000000000abc"), None];

@@ -1,4 +1,4 @@
-//! What an operator sets for the cluster layer.
+//! The configuration of the cluster layer.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ pub struct ClusterConfig {
     pub node_id: u64,
     /// Where peers connect to.
     pub listen: SocketAddr,
-    /// What peers dial, `host:port`; the listen address when absent.
+    /// The address that peers dial, `host:port`; the listen address when absent.
     #[serde(default)]
     pub advertise: Option<String>,
     /// The nodes of the first start, this one included. A node that joins later lists any nodes
@@ -107,7 +107,7 @@ impl ClusterConfig {
         NodeId(self.node_id)
     }
 
-    /// What peers dial to reach this node.
+    /// The address that peers dial to reach this node.
     pub fn advertised(&self) -> String {
         self.advertise
             .clone()

@@ -4,7 +4,7 @@
 //! It takes the answer to one request for the answer to the next one, too, when that one carries no
 //! entries. A process that stood still finds old answers in its sockets when it goes on: with one of them and
 //! a new, empty request it confirmed a leadership that was long over, and its readers saw the past. So
-//! followers are asked here, for nothing else. What they say counts for who asked before the question was
+//! followers are asked here, for nothing else. An answer counts for the reads that began before the question was
 //! sent, whenever the answer is read.
 //!
 //! ```text
@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use roost_engine::GroupId;
 use roost_model::NodeId;
 
-use crate::kinds;
+use crate::message_kinds;
 use crate::raft::encoding::Malformed;
 use crate::raft::server::RaftServer;
 use crate::rpc::Network;
@@ -81,13 +81,13 @@ impl Confirmer {
         }
     }
 
-    /// Whether a majority of the voters, this node among them, had voted for nobody later at some moment
+    /// Whether a majority of the voters, this node among them, had voted in no later term at some moment
     /// after the call. False, too, when no majority says so in time.
-    pub(crate) async fn stands(&self, claim: Claim, voters: &[BTreeSet<u64>]) -> bool {
+    pub(crate) async fn is_confirmed(&self, claim: Claim, voters: &[BTreeSet<u64>]) -> bool {
         let others: BTreeSet<u64> = voters.iter().flatten().copied().collect();
         let others = others.into_iter().filter(|id| *id != self.me.get());
         let mut asking: FuturesUnordered<_> = others
-            .map(async |id| (id, self.peer(NodeId(id)).stands_by(claim).await))
+            .map(async |id| (id, self.peer(NodeId(id)).confirms(claim).await))
             .collect();
         let mut loyal = BTreeSet::from([self.me.get()]);
         while !is_majority(voters, &loyal) {
@@ -117,7 +117,7 @@ impl Confirmer {
 // === impl Peer ===
 
 impl Peer {
-    async fn stands_by(self: Arc<Self>, claim: Claim) -> bool {
+    async fn confirms(self: Arc<Self>, claim: Claim) -> bool {
         let round = {
             let mut next = self.next.lock();
             let gathering = next.get_or_insert_with(|| Gathering {
@@ -130,7 +130,7 @@ impl Peer {
         round.await.contains(&claim)
     }
 
-    /// A task of its own: who waits may go away, or not look for a while, and holds up nobody else.
+    /// Asks in a task of its own, so that a reader that is dropped or not polled holds up no other one.
     fn begin(self: &Arc<Self>) -> Round {
         let asking = tokio::spawn(Arc::clone(self).ask());
         async move { Arc::new(asking.await.unwrap_or_default()) }
@@ -140,14 +140,14 @@ impl Peer {
 
     async fn ask(self: Arc<Self>) -> BTreeSet<Claim> {
         let _turn = self.turn.lock().await;
-        // Who comes from now on has come after the question, and waits for the next one.
+        // Claims from now on are later than this question, and wait for the next one.
         let gathering = self.next.lock().take();
         let claims = gathering.map(|gathering| gathering.claims);
         let claims = claims.unwrap_or_default();
         let question = question(&claims);
         let answer = self
             .network
-            .call(self.id, kinds::CONFIRM, question, DEADLINE);
+            .call(self.id, message_kinds::CONFIRM, question, DEADLINE);
         let answer = answer.await.unwrap_or_default();
         let answered = claims.into_iter().zip(answer);
         answered
@@ -165,8 +165,8 @@ fn question(claims: &BTreeSet<Claim>) -> Bytes {
     question.freeze()
 }
 
-/// Answers a leader: for each of its claims 1 if this node has voted for nobody later, else 0.
-pub(crate) fn answer(
+/// Answers a leader: for each of its claims 1 if this node has voted in no later term, else 0.
+pub(crate) fn answer_claims(
     server: &RaftServer,
     leader: NodeId,
     mut question: Bytes,
@@ -175,7 +175,7 @@ pub(crate) fn answer(
     while question.has_remaining() {
         let group = GroupId(question.try_get_u32_le()?);
         let term = question.try_get_u64_le()?;
-        answer.put_u8(u8::from(server.stands_by(group, leader, term)));
+        answer.put_u8(u8::from(server.confirms(group, leader, term)));
     }
     Ok(answer.freeze())
 }
@@ -207,7 +207,7 @@ mod tests {
         let stands = |group: u32| {
             let confirmer = Arc::clone(&confirmer);
             let voters = [BTreeSet::from([1, 2, 3])];
-            tokio::spawn(async move { confirmer.stands(claim(group), &voters).await })
+            tokio::spawn(async move { confirmer.is_confirmed(claim(group), &voters).await })
         };
         let first = stands(1);
         let under_way = b.next_call().await;

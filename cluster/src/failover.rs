@@ -19,12 +19,12 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
 use roost_model::NodeId;
 
-use crate::cluster::Shared;
 use crate::group::Group;
-use crate::kinds;
+use crate::message_kinds;
 use crate::raft::encoding::Malformed;
 use crate::raft::types::{TypeConfig, Vote};
 use crate::rpc::LinkEvent;
+use crate::shared::Shared;
 
 /// How long to go on asking whether the others have noticed, too.
 const ASK_ROUNDS: usize = 15;
@@ -35,19 +35,19 @@ const STAGGER: Duration = Duration::from_millis(150);
 /// How often a node campaigns or makes way before it leaves the rest to Raft's own timeouts.
 const ROUNDS: usize = 6;
 
-/// What a node's replicas say of themselves.
-type Standings = HashMap<GroupId, Standing>;
+/// The candidacies of one node's replicas.
+type Candidacies = HashMap<GroupId, Candidacy>;
 
-/// What a replica can say of itself to those who look for a new leader. Only a hint, as it may have
+/// A replica's log end and vote, by which candidates take turns. Only a hint, as it may have
 /// changed meanwhile: the vote itself compares logs and terms.
 #[derive(Debug, Clone, Copy)]
-struct Standing {
+struct Candidacy {
     /// Index behind the last log entry.
     end: u64,
     ballot: Ballot,
 }
 
-/// Whom a replica voted for last, be it in an election or by following a leader.
+/// A replica's last vote, given in an election or by following a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Ballot {
     term: u64,
@@ -83,7 +83,7 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
     let mut others: BTreeSet<NodeId> = orphaned.iter().flat_map(Group::voters).collect();
     others.remove(&shared.me);
     others.remove(&lost);
-    let mut confirmed: BTreeMap<NodeId, Standings> = BTreeMap::new();
+    let mut confirmed: BTreeMap<NodeId, Candidacies> = BTreeMap::new();
     let mut waiting: HashMap<_, _> = orphaned
         .into_iter()
         .map(|group| (group.id, group))
@@ -96,13 +96,13 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
             .iter()
             .copied()
             .filter(|node| !confirmed.contains_key(node));
-        let answers = ask(&shared, lost, unasked.collect()).await;
+        let answers = ask_lost_link(&shared, lost, unasked.collect()).await;
         confirmed.extend(answers);
         waiting.retain(|_, group| {
             let agreed = majority_lost(group, shared.me, &confirmed);
             if agreed {
-                let standings = standings_of(group.id, &confirmed);
-                tokio::spawn(campaign(shared.clone(), group.clone(), lost, standings));
+                let candidacies = candidacies_of(group.id, &confirmed);
+                tokio::spawn(campaign(shared.clone(), group.clone(), lost, candidacies));
             }
             !agreed
         });
@@ -113,7 +113,7 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
     }
 }
 
-fn majority_lost(group: &Group, me: NodeId, confirmed: &BTreeMap<NodeId, Standings>) -> bool {
+fn majority_lost(group: &Group, me: NodeId, confirmed: &BTreeMap<NodeId, Candidacies>) -> bool {
     let voters = group.voters();
     let lost = voters
         .iter()
@@ -122,33 +122,40 @@ fn majority_lost(group: &Group, me: NodeId, confirmed: &BTreeMap<NodeId, Standin
     voters.contains(&me) && lost * 2 > voters.len()
 }
 
-/// What each node that answered says of its replica of a group.
-fn standings_of(
+/// The candidacies in one group, of the nodes that answered.
+fn candidacies_of(
     group: GroupId,
-    confirmed: &BTreeMap<NodeId, Standings>,
-) -> BTreeMap<NodeId, Standing> {
+    confirmed: &BTreeMap<NodeId, Candidacies>,
+) -> BTreeMap<NodeId, Candidacy> {
     confirmed
         .iter()
-        .filter_map(|(node, standings)| Some((*node, *standings.get(&group)?)))
+        .filter_map(|(node, candidacies)| Some((*node, *candidacies.get(&group)?)))
         .collect()
 }
 
 /// Asks other nodes whether they lost their link to `lost`; those that did tell of their replicas.
-async fn ask(shared: &Shared, lost: NodeId, others: Vec<NodeId>) -> Vec<(NodeId, Standings)> {
+async fn ask_lost_link(
+    shared: &Shared,
+    lost: NodeId,
+    others: Vec<NodeId>,
+) -> Vec<(NodeId, Candidacies)> {
     let question = Bytes::copy_from_slice(&lost.get().to_le_bytes());
     let answers: FuturesUnordered<_> = others
         .into_iter()
         .map(|node| {
-            let call = shared
-                .network
-                .call(node, kinds::LOST_LINK, question.clone(), ASK_DEADLINE);
+            let call = shared.network.call(
+                node,
+                message_kinds::LOST_LINK,
+                question.clone(),
+                ASK_DEADLINE,
+            );
             async move { (node, call.await) }
         })
         .collect();
     answers
         .filter_map(|(node, answer)| async move {
-            let standings = read_answer(answer.ok()?).ok().flatten()?;
-            Some((node, standings))
+            let candidacies = read_answer(answer.ok()?).ok().flatten()?;
+            Some((node, candidacies))
         })
         .collect()
         .await
@@ -156,7 +163,7 @@ async fn ask(shared: &Shared, lost: NodeId, others: Vec<NodeId>) -> Vec<(NodeId,
 
 /// Answers such a question: `[0]`, or `[1]` and for each group
 /// `[id u32][end u64][term u64][candidate u64]`.
-pub(crate) fn answer(shared: &Shared, mut question: Bytes) -> Result<Bytes, Malformed> {
+pub(crate) fn answer_lost_link(shared: &Shared, mut question: Bytes) -> Result<Bytes, Malformed> {
     let lost = NodeId(question.try_get_u64_le()?);
     let mut out = BytesMut::new();
     if shared.network.is_up(lost) {
@@ -165,56 +172,58 @@ pub(crate) fn answer(shared: &Shared, mut question: Bytes) -> Result<Bytes, Malf
     }
     out.put_u8(1);
     for group in shared.groups() {
-        let standing = Standing::of(&group);
+        let candidacy = Candidacy::of(&group);
         out.put_u32_le(group.id.0);
-        out.put_u64_le(standing.end);
-        out.put_u64_le(standing.ballot.term);
-        out.put_u64_le(standing.ballot.candidate.get());
+        out.put_u64_le(candidacy.end);
+        out.put_u64_le(candidacy.ballot.term);
+        out.put_u64_le(candidacy.ballot.candidate.get());
     }
     Ok(out.freeze())
 }
 
-fn read_answer(mut answer: Bytes) -> Result<Option<Standings>, Malformed> {
+fn read_answer(mut answer: Bytes) -> Result<Option<Candidacies>, Malformed> {
     if answer.try_get_u8()? == 0 {
         return Ok(None);
     }
-    let mut standings = Standings::new();
+    let mut candidacies = Candidacies::new();
     while !answer.is_empty() {
         let group = GroupId(answer.try_get_u32_le()?);
-        let standing = Standing {
+        let candidacy = Candidacy {
             end: answer.try_get_u64_le()?,
             ballot: Ballot {
                 term: answer.try_get_u64_le()?,
                 candidate: NodeId(answer.try_get_u64_le()?),
             },
         };
-        standings.insert(group, standing);
+        candidacies.insert(group, candidacy);
     }
-    Ok(Some(standings))
+    Ok(Some(candidacies))
 }
 
-/// Campaigns when it is this node's turn. Whoever has the longest log goes first, as only that
+/// Campaigns when it is this node's turn. The replica with the longest log goes first, as only that
 /// one is sure to win; among equals the order differs from group to group, so leaders spread.
 async fn campaign(
     shared: Arc<Shared>,
     group: Group,
     lost: NodeId,
-    mut standings: BTreeMap<NodeId, Standing>,
+    mut candidacies: BTreeMap<NodeId, Candidacy>,
 ) {
     if !group.is_whole() {
         return;
     }
-    let voted = standings.values().map(|standing| standing.ballot).max();
-    standings.insert(shared.me, Standing::of(&group));
+    let voted = candidacies.values().map(|candidacy| candidacy.ballot).max();
+    candidacies.insert(shared.me, Candidacy::of(&group));
     let mut line: Vec<NodeId> = group.voters();
-    line.retain(|voter| *voter != lost && standings.contains_key(voter));
+    line.retain(|voter| *voter != lost && candidacies.contains_key(voter));
     line.sort_unstable();
     if !line.is_empty() {
         let first = group.id.0 as usize % line.len();
         line.rotate_left(first);
     }
     // Stable: equals stay in their order.
-    line.sort_by_key(|node| std::cmp::Reverse(standings.get(node).map(|standing| standing.end)));
+    line.sort_by_key(|node| {
+        std::cmp::Reverse(candidacies.get(node).map(|candidacy| candidacy.end))
+    });
     let turn = line
         .iter()
         .position(|node| *node == shared.me)
@@ -239,21 +248,21 @@ async fn campaign(
     }
 }
 
-/// Whether a vote is for somebody who may lead at any moment, this node included. To campaign against him
-/// would depose him just then, so he gets the time of a round: a node that stops hands its leadership over
+/// Whether a vote is for a candidate that may lead at any moment, this node included. Another campaign
+/// would depose it just then, so it gets the time of a round: a node that stops hands its leadership over
 /// before its links break, and votes wait for disks.
 fn is_under_way(shared: &Shared, lost: NodeId, Ballot { candidate, .. }: Ballot) -> bool {
     candidate != lost && (candidate == shared.me || shared.network.is_up(candidate))
 }
 
-// === impl Standing ===
+// === impl Candidacy ===
 
-impl Standing {
+impl Candidacy {
     /// As the replica published it last.
-    fn of(group: &Group) -> Standing {
+    fn of(group: &Group) -> Candidacy {
         let metrics = group.raft.metrics();
         let metrics = metrics.borrow_watched();
-        Standing {
+        Candidacy {
             end: metrics.last_log_index.map_or(0, |index| index + 1),
             ballot: Ballot::from(&metrics.vote),
         }

@@ -15,19 +15,21 @@ use roost_model::NodeId;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::cluster::Shared;
-use crate::config::RaftTimings;
+use crate::config::{ClusterConfig, RaftTimings};
 use crate::confirm::{Claim, Confirmer};
+use crate::raft::Raft;
 use crate::raft::encoding::term_of;
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::Machine;
 use crate::raft::network::PeerFactory;
 use crate::raft::state_machine::{Flushed, StateMachine};
-use crate::raft::types::{LogId, Raft, TypeConfig};
+use crate::raft::types::{LogId, TypeConfig};
+use crate::rpc::Network;
+use crate::storage::Storage;
 
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// What a replica does for its group.
+/// A replica's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Follows, or takes part in an election when no leader is known.
@@ -48,7 +50,8 @@ pub(crate) struct Group {
     pub(crate) id: GroupId,
     pub(crate) raft: Raft,
     pub(crate) role: watch::Receiver<Role>,
-    /// Where an earlier log of it ended, which was destroyed.
+    /// Last log id of this replica's deleted predecessor. Until the new log reaches it, the replica stands for no
+    /// election.
     pub(crate) promised: Option<LogId>,
     pub(crate) log: LogStore,
     /// Up to where its log can be purged.
@@ -57,11 +60,21 @@ pub(crate) struct Group {
     handed_over: Arc<AtomicU64>,
     me: NodeId,
     confirmer: Arc<Confirmer>,
+    /// Cancelled when the state machine is gone. Its task may outlive the Raft core.
+    pub(crate) machine_dropped: CancellationToken,
     _watcher: Arc<DropGuard>,
 }
 
-/// What a replica believes that leads its group.
-pub(crate) struct Belief {
+/// The parts of its node that a replica needs.
+pub(crate) struct Host<'a> {
+    pub(crate) config: &'a ClusterConfig,
+    pub(crate) storage: &'a Storage,
+    pub(crate) network: &'a Network,
+    pub(crate) confirmer: &'a Arc<Confirmer>,
+}
+
+/// A leader's own view of its leadership, not yet confirmed by a majority.
+pub(crate) struct LeadershipView {
     pub(crate) term: u64,
     /// Whose majority must stand by it: of both sets while voters change.
     pub(crate) voters: Vec<BTreeSet<u64>>,
@@ -81,10 +94,10 @@ impl Role {
     }
 }
 
-// === impl Belief ===
+// === impl LeadershipView ===
 
-impl Belief {
-    fn of(state: &RaftState<TypeConfig>, me: u64) -> Option<Belief> {
+impl LeadershipView {
+    fn of(state: &RaftState<TypeConfig>, me: u64) -> Option<LeadershipView> {
         let vote = state.vote_ref();
         if !vote.committed || vote.leader_id.voted_for != me {
             return None;
@@ -93,7 +106,7 @@ impl Belief {
         let committed = state.local_committed();
         let committed = committed.filter(|id| term_of(id.committed_leader_id()) == term);
         let newest = state.membership_state.effective();
-        Some(Belief {
+        Some(LeadershipView {
             term,
             voters: newest.get_joint_config().clone(),
             position: committed.map(|id| id.index),
@@ -104,25 +117,26 @@ impl Belief {
 // === impl Group ===
 
 impl Group {
-    pub(crate) async fn open(id: GroupId, machine: Machine, shared: &Shared) -> io::Result<Group> {
-        let mut config = raft_config(&shared.config.raft).map_err(io::Error::other)?;
-        let storage = &shared.storage;
+    pub(crate) async fn open(id: GroupId, machine: Machine, host: Host<'_>) -> io::Result<Group> {
+        let mut config = raft_config(&host.config.raft).map_err(io::Error::other)?;
+        let storage = host.storage;
         let log = LogStore::new(storage.log.group(id).map_err(io::Error::other)?);
         let promised = log.promised()?;
         let is_whole = log.last_log_id()? >= promised;
         config.enable_elect = is_whole;
         // A disk that fails may have said that it holds what it has lost. Its replicas get that again; without
         // this they would never follow again. Older copies of the data are refused at their start.
-        config.allow_log_reversion = Some(!shared.config.trusts_disks);
+        config.allow_log_reversion = Some(!host.config.trusts_disks);
         let flushed = Flushed::default();
         let state_machine = StateMachine::new(machine, storage.staging.clone(), flushed.clone());
+        let machine_dropped = state_machine.dropped.clone();
         let peers = PeerFactory {
             group: id,
-            network: shared.network.clone(),
+            network: host.network.clone(),
             log: log.clone(),
         };
         let raft = Raft::new(
-            shared.me.get(),
+            host.config.me().get(),
             Arc::new(config),
             peers,
             log.clone(),
@@ -144,13 +158,14 @@ impl Group {
             log,
             flushed,
             handed_over: Arc::default(),
-            me: shared.me,
-            confirmer: shared.confirmer.clone(),
+            me: host.config.me(),
+            confirmer: host.confirmer.clone(),
+            machine_dropped,
             _watcher: Arc::new(stop.drop_guard()),
         })
     }
 
-    /// Waits until every write acknowledged before the call is visible to local reads.
+    /// Waits until every write acknowledged before the call is visible to local reads (ReadIndex).
     /// Fails when this replica does not lead.
     pub(crate) async fn read_barrier(&self) -> Result<(), NotLeading> {
         if SeededBug::StaleRead.is_in() && self.raft.is_leader() {
@@ -164,25 +179,25 @@ impl Group {
     /// The position to wait for is taken first, in the belief that this replica leads; then a majority
     /// says that it does, in the same term.
     async fn try_read_barrier(&self) -> Option<()> {
-        let belief = self.belief().await?;
-        let position = match belief.position {
+        let view = self.leadership_view().await?;
+        let position = match view.position {
             Some(position) => position,
-            None => self.first_position(belief.term).await?,
+            None => self.first_position(view.term).await?,
         };
         let claim = Claim {
             group: self.id,
-            term: belief.term,
+            term: view.term,
         };
-        if !self.confirmer.stands(claim, &belief.voters).await {
+        if !self.confirmer.is_confirmed(claim, &view.voters).await {
             return None;
         }
         self.applied(position).await
     }
 
-    /// What this replica believes if it thinks that it leads.
-    pub(crate) async fn belief(&self) -> Option<Belief> {
+    /// This replica's view of its leadership; none if it does not take itself for the leader.
+    pub(crate) async fn leadership_view(&self) -> Option<LeadershipView> {
         let me = self.me.get();
-        let look = move |state: &RaftState<TypeConfig>| Belief::of(state, me);
+        let look = move |state: &RaftState<TypeConfig>| LeadershipView::of(state, me);
         self.raft.with_raft_state(look).await.ok()?
     }
 
@@ -205,7 +220,7 @@ impl Group {
         (term_of(read.committed_leader_id()) == term).then(|| read.index())
     }
 
-    /// Hands leadership to a voter. It is over with this, whether that one takes it or somebody else.
+    /// Hands leadership to a voter. This leadership ends, whichever voter is elected next.
     pub(crate) async fn hand_over(&self, to: NodeId) -> Result<(), Fatal<TypeConfig>> {
         if let Role::Leader { term } = *self.role.borrow() {
             self.handed_over.fetch_max(term, Ordering::Relaxed);
@@ -251,7 +266,7 @@ impl Group {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this replica does not lead")]
 pub struct NotLeading {
-    /// Who does, if known.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
 }
 
@@ -272,7 +287,7 @@ async fn watch_role(raft: Raft, publish: watch::Sender<Role>, stop: Cancellation
     publish.send_replace(Role::Follower { leader: None });
 }
 
-/// Leadership is announced only once an entry of its own term is applied, so whoever acts on it sees
+/// Leadership is announced only once an entry of its own term is applied, so the layer above sees
 /// everything that earlier leaders acknowledged.
 async fn follow_role(raft: Raft, publish: &watch::Sender<Role>, stop: CancellationToken) {
     let mut metrics = raft.server_metrics();
@@ -293,7 +308,7 @@ async fn follow_role(raft: Raft, publish: &watch::Sender<Role>, stop: Cancellati
                 () = stop.cancelled() => return,
                 begun = has_begun(&raft, term) => {
                     if !begun {
-                        // What is watched here may not tell yet that leadership was lost.
+                        // These metrics may not show yet that leadership was lost.
                         tokio::time::sleep(LOOK_AGAIN).await;
                         continue;
                     }
@@ -313,8 +328,8 @@ async fn follow_role(raft: Raft, publish: &watch::Sender<Role>, stop: Cancellati
     }
 }
 
-/// Waits until a leader has applied the entry with which its term begins. False when somebody else leads, or
-/// nobody.
+/// Waits until a leader has applied the entry with which its term begins. False when the leadership ends
+/// before that.
 async fn has_begun(raft: &Raft, term: u64) -> bool {
     let mut metrics = raft.metrics();
     loop {
@@ -346,7 +361,7 @@ fn raft_config(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
         quorum_loss_probe_interval: Some(2 * timings.election_max.as_millis() as u64),
         install_snapshot_timeout: 600_000,
         max_payload_entries: 256,
-        // The node purges: it knows who is away.
+        // `maintenance.rs` purges: it knows which nodes are away.
         max_in_snapshot_log_to_keep: u64::MAX,
         // Snapshots are taken by the node's flush schedule, one flush for all groups.
         snapshot_policy: openraft::SnapshotPolicy::Never,

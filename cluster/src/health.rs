@@ -8,17 +8,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
-use parking_lot::Mutex;
-use roost_engine::GroupId;
-use roost_model::{NodeId, PartitionId, Timestamp};
+use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
 use tokio::time::Instant;
 
 use crate::bootstrap::announced;
-use crate::cluster::{Cluster, FIRST_UNIT, Shared};
 use crate::confirm::is_majority;
-use crate::group::{Group, Role};
-use crate::membership::caught_up;
+use crate::group::Group;
+use crate::hosted_unit::HostedUnit;
+use crate::hub_admin::FIRST_ELECTIONS;
+use crate::ids::partition_group;
+use crate::membership::{caught_up, leads};
+use crate::meta::UnitRecord;
 use crate::metrics;
+use crate::shared::{Cluster, Shared};
 use crate::time::TimeSource;
 
 /// How often the led partitions are counted.
@@ -32,10 +34,6 @@ pub struct Readiness {
     /// Nothing when the node serves.
     pub waiting_for: Vec<String>,
 }
-
-/// When each group was last seen with a leader.
-#[derive(Debug, Default)]
-pub(crate) struct LastLed(Mutex<BTreeMap<GroupId, Instant>>);
 
 // === impl Readiness ===
 
@@ -90,14 +88,17 @@ impl Cluster {
         {
             waiting_for.push("a leader of the meta group".to_owned());
         }
-        let placement = meta.units.get(&FIRST_UNIT).map(|unit| &unit.placement);
-        for (number, replicas) in placement.into_iter().flatten().enumerate() {
-            let id = PartitionId(number as u16);
-            let hosted = self.partition(id);
+        // A hub with few copies can lose its majority alone, and the other hubs still need this node then.
+        let is_fine = |group: Group| {
+            shared.is_led(&group) || (meta.units.len() > 1 && !shared.reaches_majority(&group))
+        };
+        for (unit, partition, replicas) in meta.placements() {
+            let id = partition_group(unit, partition);
             if replicas.contains(&shared.me)
-                && !hosted.is_some_and(|hosted| shared.is_led(&hosted.inner.group))
+                && !shared.group(id).is_some_and(is_fine)
+                && !shared.is_being_created(unit, partition)
             {
-                waiting_for.push(format!("a leader of partition {id}"));
+                waiting_for.push(format!("a leader of {}", meta.group_name(id)));
             }
         }
         Readiness { waiting_for }
@@ -144,13 +145,23 @@ impl Shared {
 
     /// Whether a group has a leader, or had one until a moment ago and is electing the next one.
     fn is_led(&self, group: &Group) -> bool {
-        let mut last_led = self.last_led.0.lock();
+        let mut last_led = self.last_led.lock();
         if self.live_leader(group).is_some() {
             last_led.insert(group.id, Instant::now());
             return true;
         }
         let since = last_led.get(&group.id).map(Instant::elapsed);
         self.reaches_majority(group) && since.is_some_and(|since| since < ELECTION)
+    }
+
+    /// Whether a hub was created a moment ago. Its first elections must not take all nodes out of service for the
+    /// other hubs.
+    fn is_being_created(&self, unit: UnitId, partition: PartitionId) -> bool {
+        let replica = self.unit(unit).and_then(|unit| unit.replica(partition));
+        self.last_unit_at_start
+            .get()
+            .is_some_and(|last| unit > *last)
+            && replica.is_none_or(|replica| replica.inner.opened.elapsed() < FIRST_ELECTIONS)
     }
 
     /// Says so when too few of the nodes are in reach for anything to be written.
@@ -170,31 +181,41 @@ impl Shared {
 /// as they should be, nodes that are away.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tick = tokio::time::interval(EVERY);
+    let mut meta = shared.meta_state();
     loop {
         tick.tick().await;
-        let mut led: Vec<_> = shared.partitions.read().values().cloned().collect();
-        led.retain(|partition| {
-            let group = &partition.inner.group;
-            let leads = matches!(*group.role.borrow(), Role::Leader { .. });
-            leads && shared.reaches_majority(group)
-        });
-        metrics::partitions_led(led.len());
-        let meta = shared.meta_state();
+        let before = std::mem::replace(&mut meta, shared.meta_state());
+        for (id, record) in &before.units {
+            let name = &record.settings.configuration.name;
+            if meta.hub_name(*id) != Some(name) {
+                metrics::forget_hub(name, record.placement.len() as u16);
+            }
+        }
         let away = |node: &&NodeId| **node != shared.me && !shared.network.is_up(**node);
         metrics::nodes_down(meta.nodes.keys().filter(away).count());
-        let Some(unit) = meta.units.get(&FIRST_UNIT) else {
-            continue;
-        };
-        let behind = led.iter().map(|partition| {
-            let wanted = unit.placement.get(usize::from(partition.id().0));
-            shared.copies_behind(&partition.inner.group, wanted.map_or(&[], Vec::as_slice))
-        });
-        metrics::hub(unit.placement.len(), behind.sum());
-        let identities = led.iter().map(|partition| {
-            let counted = partition.reader().statistics();
-            counted.total + counted.modules
-        });
-        let allowed = unit.settings.configuration.limits.max_identities;
-        metrics::identities(identities.sum(), allowed);
+        for (id, record) in &meta.units {
+            if let Some(unit) = shared.unit(*id) {
+                measure_hub(&shared, &unit, record);
+            }
+        }
     }
+}
+
+fn measure_hub(shared: &Shared, unit: &HostedUnit, record: &UnitRecord) {
+    let mut led = unit.replicas();
+    led.retain(|partition| {
+        let group = &partition.inner.group;
+        leads(group) && shared.reaches_majority(group)
+    });
+    let behind = led.iter().map(|partition| {
+        let wanted = record.placement.get(usize::from(partition.id().0));
+        shared.copies_behind(&partition.inner.group, wanted.map_or(&[], Vec::as_slice))
+    });
+    let hub = &record.settings.configuration;
+    metrics::partitions(&hub.name, record.placement.len(), led.len(), behind.sum());
+    let identities = led.iter().map(|partition| {
+        let counted = partition.reader().statistics();
+        counted.total + counted.modules
+    });
+    metrics::identities(&hub.name, identities.sum(), hub.limits.max_identities);
 }

@@ -7,26 +7,29 @@
 //! No replica is opened before the cluster has let this start of the node in: one on an older copy of its data
 //! would vote as if it had never acknowledged what it lacks.
 
+mod eraser;
+
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
-use roost_model::{NodeId, PartitionId, SequenceNumber};
+use roost_model::{NodeId, PartitionId, SequenceNumber, UnitId};
 use roost_partition::{Partition, PartitionSettings};
 use tokio::sync::watch;
 
+use self::eraser::Eraser;
 use crate::blocking;
 use crate::bootstrap;
-use crate::cluster::{FIRST_UNIT, Shared};
 use crate::group::{Group, Role};
-use crate::ids::partition_group;
-use crate::kinds;
+use crate::hosted_unit::HostedUnit;
+use crate::ids::{FIRST_UNIT, partition_group};
 use crate::membership::leads;
+use crate::message_kinds;
 use crate::meta::UnitRecord;
 use crate::partition::{Hosted, PartitionHandle};
 use crate::proposer::Proposer;
@@ -34,24 +37,36 @@ use crate::raft::encoding::Malformed;
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::Machine;
 use crate::raft::types::TypeConfig;
-use crate::reading::Standing;
+use crate::replica_health::ReplicaHealth;
+use crate::shared::Shared;
 
 /// How often to look whether a replica that should go may go.
 const RECHECK: Duration = Duration::from_secs(1);
 const ASK_DEADLINE: Duration = Duration::from_millis(500);
 /// A group's second initial member initializes it this much after the first one should have.
 const INITIALIZE_STAGGER: Duration = Duration::from_secs(2);
+/// How long a stopped replica may go on applying entries.
+const LAST_APPLY: Duration = Duration::from_secs(30);
+/// The other nodes open their replicas of a new hub meanwhile; a vote that found none would wait for a timeout.
+const PEERS_OPEN: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
     let mut tick = tokio::time::interval(RECHECK);
+    let eraser = Eraser::start(&shared);
     loop {
         shared.update_peers();
         let state = meta.borrow_and_update().clone();
-        if let Some(unit) = state.units.get(&FIRST_UNIT)
-            && bootstrap::announced(&shared)
-        {
-            reconcile(&shared, unit).await;
+        eraser.stop_deleted_hubs(&shared, &state).await;
+        if bootstrap::announced(&shared) {
+            shared
+                .last_unit_at_start
+                .get_or_init(|| shared.meta_state().last_unit);
+            for (id, record) in &state.units {
+                if let Some(unit) = shared.unit(*id) {
+                    reconcile(&shared, &unit, record).await;
+                }
+            }
         }
         tokio::select! {
             changed = meta.changed() => if changed.is_err() { return },
@@ -60,36 +75,39 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-async fn reconcile(shared: &Arc<Shared>, unit: &UnitRecord) {
-    for (number, replicas) in unit.placement.iter().enumerate() {
+async fn reconcile(shared: &Shared, unit: &HostedUnit, record: &UnitRecord) {
+    let stored = LazyLock::new(|| shared.storage.log.groups());
+    for (number, replicas) in record.placement.iter().enumerate() {
         let id = PartitionId(number as u16);
+        let group = partition_group(unit.id, id);
         let wanted = replicas.contains(&shared.me);
-        let hosted = shared.partitions.read().get(&id).cloned();
-        match hosted {
-            None if wanted || is_stored(shared, id) => {
-                let initial = unit.initial.get(number).map_or(&[][..], Vec::as_slice);
-                if let Err(error) = open(shared, id, initial.iter().copied().collect()).await {
-                    return shared.fail(format!("cannot open partition {id}: {error}"));
+        match unit.replica(id) {
+            None if wanted || (stored.contains(&group) && has_entries(shared, group)) => {
+                let initial = record.initial.get(number).cloned().unwrap_or_default();
+                if let Err(error) = open(shared, unit, id, initial).await {
+                    let name = shared.meta_state().group_name(group);
+                    return shared.fail(format!("cannot open {name}: {error}"));
                 }
             }
-            Some(partition) if !wanted => close_when_released(shared, partition).await,
+            Some(partition) if !wanted => close_when_released(shared, unit, partition).await,
             _ => {}
         }
     }
 }
 
 /// Whether the log of a replica is on this node's disk: it was not let go before the node stopped.
-fn is_stored(shared: &Shared, id: PartitionId) -> bool {
-    let group = partition_group(FIRST_UNIT, id);
-    let log = &shared.storage.log;
-    log.groups().contains(&group)
-        && log
-            .group(group)
-            .is_ok_and(|log| !LogStore::new(log).is_empty())
+fn has_entries(shared: &Shared, group: GroupId) -> bool {
+    let log = shared.storage.log.group(group);
+    log.is_ok_and(|log| !LogStore::new(log).is_empty())
 }
 
-async fn open(shared: &Arc<Shared>, id: PartitionId, initial: BTreeSet<NodeId>) -> io::Result<()> {
-    let group_id = partition_group(FIRST_UNIT, id);
+async fn open(
+    shared: &Shared,
+    unit: &HostedUnit,
+    id: PartitionId,
+    initial: Vec<NodeId>,
+) -> io::Result<()> {
+    let group_id = partition_group(unit.id, id);
     let (publish, appended) = watch::channel(SequenceNumber(0));
     let settings = PartitionSettings {
         on_append: Arc::new(move |next| {
@@ -104,48 +122,42 @@ async fn open(shared: &Arc<Shared>, id: PartitionId, initial: BTreeSet<NodeId>) 
         .map_err(io::Error::other)?;
     let reader = partition.reader();
     let machine = Machine::Partition(Box::new(partition));
-    let group = Group::open(group_id, machine, shared).await?;
-    shared.server.insert(&group);
+    let group = shared.open_group(group_id, machine).await?;
     let proposer = Proposer::start(
         group.raft.clone(),
+        unit.id,
         shared.clock.clone(),
         shared.meta_state.clone(),
     );
-    tokio::spawn(initialize(shared.clone(), group.clone(), initial));
+    tokio::spawn(initialize(shared.me, unit.id, group.clone(), initial));
     let hosted = Hosted {
-        unit: FIRST_UNIT,
+        unit: unit.id,
         id,
         group,
         reader,
         proposer,
         appended,
-        standing: Standing::default(),
+        health: ReplicaHealth::default(),
+        opened: tokio::time::Instant::now(),
     };
-    shared.partitions.write().insert(
-        id,
-        PartitionHandle {
-            inner: Arc::new(hosted),
-        },
-    );
-    shared.hosted.send_modify(|count| *count += 1);
+    unit.insert_replica(PartitionHandle {
+        inner: Arc::new(hosted),
+    });
     Ok(())
 }
 
 /// Starts a brand-new group: the preferred leader does it, the others only if it does not.
 /// All of them would write the same first entry, so a race is harmless.
-async fn initialize(shared: Arc<Shared>, group: Group, initial: BTreeSet<NodeId>) {
+async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>) {
+    let turn = initial.iter().position(|node| *node == me);
     // A replica that was here before, and is back, gets the log from the others.
-    if !initial.contains(&shared.me) || group.promised.is_some() {
+    let Some(turn) = turn.filter(|_| group.promised.is_none()) else {
         return;
+    };
+    if unit != FIRST_UNIT {
+        tokio::time::sleep(PEERS_OPEN).await;
     }
-    let meta = shared.meta_state();
-    let number = PartitionId((group.id.0 & 0xffff) as u16);
-    let order = meta
-        .units
-        .get(&FIRST_UNIT)
-        .and_then(|unit| unit.initial.get(usize::from(number.0)));
-    let turn = order.and_then(|order| order.iter().position(|node| *node == shared.me));
-    tokio::time::sleep(INITIALIZE_STAGGER * turn.unwrap_or(0) as u32).await;
+    tokio::time::sleep(INITIALIZE_STAGGER * turn as u32).await;
     if group.raft.is_initialized().await.unwrap_or(true) {
         return;
     }
@@ -156,7 +168,7 @@ async fn initialize(shared: Arc<Shared>, group: Group, initial: BTreeSet<NodeId>
 }
 
 /// Closes a replica once its group no longer counts on it, and removes its data.
-async fn close_when_released(shared: &Shared, partition: PartitionHandle) {
+async fn close_when_released(shared: &Shared, unit: &HostedUnit, partition: PartitionHandle) {
     let group = &partition.inner.group;
     // A leader that is to go hands over once the others know, and they would wait for long if it just went.
     if leads(group) {
@@ -165,11 +177,9 @@ async fn close_when_released(shared: &Shared, partition: PartitionHandle) {
     if counts_on(group, shared.me).await && !is_released(shared, &partition).await {
         return;
     }
-    tracing::info!(partition = %partition.id(), "this replica has moved away; removing its data");
-    shared.partitions.write().remove(&partition.id());
-    shared.server.remove(group.id);
-    group.shutdown().await;
-    shared.hosted.send_modify(|count| *count += 1);
+    let name = shared.meta_state().group_name(group.id);
+    tracing::info!("the replica of {name} has moved away; removing its data");
+    stop_replica(shared, unit, &partition).await;
     let storage = shared.storage.clone();
     let id = group.id;
     let removed = blocking::run(move || {
@@ -183,6 +193,22 @@ async fn close_when_released(shared: &Shared, partition: PartitionHandle) {
     }
 }
 
+/// Returns when the replica writes no more, so that its data can be removed.
+async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: &PartitionHandle) {
+    let group = &partition.inner.group;
+    unit.remove_replica(partition.id());
+    shared.server.remove(group.id);
+    shared.last_led.lock().remove(&group.id);
+    group.shutdown().await;
+    let dropped = tokio::time::timeout(LAST_APPLY, group.machine_dropped.cancelled());
+    if dropped.await.is_err() {
+        tracing::warn!(
+            group = group.id.0,
+            "a stopped replica is still applying entries"
+        );
+    }
+}
+
 /// Whether `node` is in the group's newest membership, as the local replica knows it. Asks the core: a
 /// replica that was just opened has published nothing yet.
 async fn counts_on(group: &Group, node: NodeId) -> bool {
@@ -190,7 +216,7 @@ async fn counts_on(group: &Group, node: NodeId) -> bool {
         let newest = state.membership_state.effective();
         newest.get_node(&node.get()).is_some()
     };
-    // A replica that has stopped counts on everybody.
+    // A stopped replica cannot tell, so its data stays.
     group.raft.with_raft_state(look).await.unwrap_or(true)
 }
 
@@ -199,10 +225,13 @@ async fn counts_on(group: &Group, node: NodeId) -> bool {
 async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
     let question = Bytes::copy_from_slice(&partition.inner.group.id.0.to_le_bytes());
     let meta = shared.meta_state();
-    for node in meta.replicas(FIRST_UNIT, partition.id()) {
-        let call = shared
-            .network
-            .call(*node, kinds::RELEASED, question.clone(), ASK_DEADLINE);
+    for node in meta.replicas(partition.unit(), partition.id()) {
+        let call = shared.network.call(
+            *node,
+            message_kinds::RELEASED,
+            question.clone(),
+            ASK_DEADLINE,
+        );
         if call.await.is_ok_and(|answer| answer[..] == [1]) {
             return true;
         }
@@ -218,8 +247,7 @@ pub(crate) fn answer_released(
     mut question: Bytes,
 ) -> Result<Bytes, Malformed> {
     let id = GroupId(question.try_get_u32_le()?);
-    let group = shared.groups().into_iter().find(|group| group.id == id);
-    let released = group.is_some_and(|group| {
+    let released = shared.group(id).is_some_and(|group| {
         let leads = matches!(*group.role.borrow(), Role::Leader { .. });
         let metrics = group.raft.server_metrics();
         let committed = metrics.borrow_watched().committed_membership_config.clone();

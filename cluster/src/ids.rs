@@ -1,12 +1,37 @@
-//! How Raft groups are numbered.
+//! The numbering of Raft groups.
 
 use roost_engine::GroupId;
 use roost_model::{PartitionId, UnitId};
+
+/// The scale unit of the hub with which a cluster was formed.
+pub const FIRST_UNIT: UnitId = UnitId(0);
+/// The groups of the next unit would wrap around to the meta group.
+pub(crate) const LAST_UNIT: UnitId = UnitId(u16::MAX - 1);
 
 /// The group that every node holds.
 pub(crate) const META_GROUP: GroupId = GroupId(0);
 
 /// The group of a partition: the unit, counted from one, above sixteen bits of partition.
-pub(crate) fn partition_group(unit: UnitId, partition: PartitionId) -> GroupId {
+pub fn partition_group(unit: UnitId, partition: PartitionId) -> GroupId {
     GroupId((u32::from(unit.0) + 1) << 16 | u32::from(partition.get()))
+}
+
+/// The inverse of [`partition_group`]; none for the meta group.
+pub(crate) fn partition_of_group(group: GroupId) -> Option<(UnitId, PartitionId)> {
+    let unit = ((group.0 >> 16) as u16).checked_sub(1)?;
+    Some((UnitId(unit), PartitionId(group.0 as u16)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_names_its_unit_and_partition() {
+        for (unit, partition) in [(FIRST_UNIT, PartitionId(0)), (LAST_UNIT, PartitionId(127))] {
+            let group = partition_group(unit, partition);
+            assert_eq!(partition_of_group(group), Some((unit, partition)));
+        }
+        assert_eq!(partition_of_group(META_GROUP), None);
+    }
 }

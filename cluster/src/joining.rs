@@ -2,9 +2,9 @@
 
 use roost_model::NodeId;
 
-use crate::cluster::{Cluster, Shared};
 use crate::meta::{MetaCommand, MetaOutcome, MetaRejection};
 use crate::propose::MetaUnavailable;
+use crate::shared::{Cluster, Shared};
 
 /// Why a node was not taken in.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

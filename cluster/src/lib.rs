@@ -1,14 +1,15 @@
-//! Who leads what, and how bytes get there: the cluster layer of Roost.
+//! The cluster layer of Roost: replication, membership and messages between nodes.
 //!
-//! Every partition of a hub is a Raft group, replicated over the nodes that the meta group's
-//! placement names. This crate runs a node's replicas ([`Cluster`]), takes proposals for the
-//! partitions that it leads ([`PartitionHandle`]) and carries messages between nodes ([`rpc`]),
-//! Raft's as well as those of the layer above ([`Service`]).
+//! A [`Cluster`] has one or more hubs ([`Hub`]). Every partition of a hub is a Raft group, replicated over the nodes
+//! that the meta group's placement names. This crate runs a node's replicas, takes proposals for the partitions that
+//! it leads ([`PartitionHandle`]) and carries messages between nodes ([`rpc`]), Raft's as well as those of the layer
+//! above ([`Service`]).
 
 mod backup;
 pub mod blocking;
 mod bootstrap;
 mod clock;
+mod clock_sync;
 mod cluster;
 mod comparing;
 mod config;
@@ -16,15 +17,19 @@ mod confirm;
 mod failover;
 mod group;
 mod health;
+mod hosted_unit;
 mod hosting;
+mod hub;
+mod hub_admin;
 mod ids;
 mod inbound;
 mod joining;
-mod kinds;
 mod maintenance;
 mod membership;
+mod message_kinds;
 mod meta;
 mod metrics;
+mod node_jitter;
 mod partition;
 mod placement;
 mod propose;
@@ -32,14 +37,18 @@ mod proposer;
 mod raft;
 mod reading;
 pub mod recovery;
+mod refusal;
+mod released;
 mod removal;
+mod replica_health;
 mod routing;
 pub mod rpc;
 mod service;
-mod stagger;
+mod shared;
 mod start;
 mod status;
 mod storage;
+mod storage_error;
 mod survey;
 mod time;
 pub mod transport;
@@ -47,25 +56,35 @@ mod upgrade;
 
 pub use backup::{BackupPart, BackupUnavailable, HubRecord};
 pub use clock::{Clock, SystemClock};
-pub use cluster::{Cluster, FIRST_UNIT, StartError};
+pub use cluster::StartError;
 pub use comparing::{Comparison, ComparisonError};
 pub use config::{ClusterConfig, PeerConfig, RaftTimings, StorageConfig};
 pub use group::{NotLeading, Role};
 pub use health::Readiness;
+pub use hub::Hub;
+pub use hub_admin::{CLUSTER_KEY_NAME, HubAdminError, new_cluster_key};
+pub use ids::{FIRST_UNIT, partition_group};
 pub use joining::JoinError;
 pub use meta::{
-    AccessCommand, HubSettings, MetaCommand, MetaOutcome, MetaRejection, MetaState, NewUnit,
-    NodeRecord, UnitRecord,
+    AccessCommand, HubCertificate, HubSettings, MetaCommand, MetaOutcome, MetaRejection, MetaState,
+    NewUnit, NodeRecord, UnitRecord,
 };
-pub use metrics::describe;
 pub use partition::PartitionHandle;
 pub use propose::MetaUnavailable;
 pub use proposer::{Exceptions, ProposeError};
 pub use reading::Fitness;
 pub use removal::RemovalError;
 pub use service::{Reply, Service};
+pub use shared::Cluster;
 pub use start::Start;
-pub use status::{ClusterStatus, NodeStatus, PartitionStatus};
-pub use storage::{Storage, StorageError};
+pub use status::{ClusterStatus, HubStatus, NodeStatus, PartitionStatus};
+pub use storage::Storage;
+pub use storage_error::StorageError;
 pub use time::{Clocks, TimeSource};
 pub use upgrade::UpgradeError;
+
+/// Registers names, units and meanings of this layer's metrics, for the endpoint's HELP lines.
+pub fn describe() {
+    metrics::describe();
+    rpc::describe_metrics();
+}

@@ -11,11 +11,11 @@ use tokio::time::Instant;
 
 use crate::blocking;
 use crate::clock::Clock as _;
-use crate::cluster::Shared;
 use crate::config::RaftTimings;
 use crate::group::Group;
 use crate::membership;
-use crate::{metrics, stagger};
+use crate::shared::Shared;
+use crate::{metrics, node_jitter};
 
 /// How long after its return a replica may still need the log that it missed. Only its leader knows how far
 /// it is, and another replica may lead next.
@@ -34,9 +34,9 @@ const FEW: u64 = 1_000;
 /// Bytes that logs may have on such a node.
 const LITTLE: u64 = 32 << 20;
 
-/// What the last looks at the logs found.
+/// The results of the last checks of the logs.
 #[derive(Debug, Default)]
-struct Looks {
+struct LogChecks {
     /// The disk was nearly full, and the log says so.
     warned: bool,
     /// Where all logs together ended.
@@ -50,10 +50,10 @@ struct Looks {
 /// One flush serves every group: builders that run together share it.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let interval = shared.config.raft.flush_interval;
-    let mut looks = Looks::default();
+    let mut checks = LogChecks::default();
     loop {
         let groups = shared.groups();
-        let room = looks.at_room(&shared, &groups);
+        let room = checks.measure_room(&shared, &groups);
         let timings = room.timings(&shared.config.raft);
         let mut needed = false;
         for group in &groups {
@@ -68,24 +68,24 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             }
         }
         let owing = owing_room(&shared);
-        let due = |group: &&Group| is_due(group, &timings) || owing.contains(&group.id);
+        let due = |group: &&Group| is_flush_due(group, &timings) || owing.contains(&group.id);
         for group in groups.iter().filter(due) {
             if let Err(error) = group.raft.trigger().snapshot().await {
                 tracing::warn!(group = group.id.0, %error, "cannot take a snapshot");
             }
         }
-        if looks.are_for_tidying(room) {
-            tidy(&shared).await;
+        if checks.should_compact(room) {
+            compact_log(&shared).await;
         }
-        looks.purged = room.is_crowded && !needed;
+        checks.purged = room.is_crowded && !needed;
         tokio::time::sleep(until_turn(shared.me, shared.clock.now(), interval)).await;
     }
 }
 
-// === impl Looks ===
+// === impl LogChecks ===
 
-impl Looks {
-    fn at_room(&mut self, shared: &Shared, groups: &[Group]) -> Room {
+impl LogChecks {
+    fn measure_room(&mut self, shared: &Shared, groups: &[Group]) -> Room {
         let free = match shared.storage.log.free_bytes() {
             Ok(free) => free,
             Err(error) => {
@@ -111,7 +111,7 @@ impl Looks {
     }
 
     /// Whether files are to be made smaller now. On a busy node new entries see to that.
-    fn are_for_tidying(&mut self, room: Room) -> bool {
+    fn should_compact(&mut self, room: Room) -> bool {
         let is_worth_it = self.tidied.is_none_or(|(at, end)| {
             at.elapsed() >= TIDY_EVERY && self.end.saturating_sub(end) >= FEW
         });
@@ -124,7 +124,7 @@ impl Looks {
 }
 
 /// Gives the disk back what purged entries take up in files.
-async fn tidy(shared: &Shared) {
+async fn compact_log(shared: &Shared) {
     let log = shared.storage.log.clone();
     if let Ok(Err(error)) = blocking::run(move || log.tidy()).await {
         tracing::warn!(%error, "the files of the log could not be made smaller");
@@ -135,7 +135,7 @@ async fn tidy(shared: &Shared) {
 /// replicas is not busy with a flush at the same time. Clocks that are wrong cost no more than that.
 fn until_turn(node: NodeId, now: Timestamp, interval: Duration) -> Duration {
     let interval = interval.as_millis().max(1) as u64;
-    let moment = stagger::place(node, interval);
+    let moment = node_jitter::offset(node, interval);
     let since = (now.0 % interval + interval - moment) % interval;
     Duration::from_millis(interval - since)
 }
@@ -147,7 +147,7 @@ pub(crate) async fn watch_storage(shared: Arc<Shared>) {
     shared.fail(error.to_string());
 }
 
-/// For whom logs may grow.
+/// The replicas for which logs may grow, by the free space.
 #[derive(Debug, Default, Clone, Copy)]
 struct Room {
     /// Replicas that are away, or were a moment ago.
@@ -155,7 +155,7 @@ struct Room {
     /// Replicas that are there and lag. A copy of the partition helps them only if what comes behind it is still
     /// there when they have it; else they are sent one after the other for ever.
     for_present: bool,
-    /// They have more bytes than they may when nobody lacks anything.
+    /// The logs exceed the size that they may have while no replica is behind.
     is_crowded: bool,
     /// Hardly anything is written.
     is_quiet: bool,
@@ -224,14 +224,16 @@ fn purgeable(group: &Group, timings: &RaftTimings) -> Option<u64> {
 
 /// Partitions that have trimmed so much that a flush gives the disk much room back.
 fn owing_room(shared: &Shared) -> Vec<GroupId> {
-    let partitions = shared.partitions.read();
-    let owing = partitions.values().filter(|one| one.reader().owes_room());
+    let partitions = shared.partitions();
+    let owing = partitions
+        .iter()
+        .filter(|one| one.reader().needs_compaction());
     owing.map(|one| one.inner.group.id).collect()
 }
 
 /// Whether enough was applied since the last flush. What that had before a start is not known: the log was
 /// purged behind it, but for some entries.
-fn is_due(group: &Group, timings: &RaftTimings) -> bool {
+fn is_flush_due(group: &Group, timings: &RaftTimings) -> bool {
     let metrics = group.raft.metrics();
     let metrics = metrics.borrow_watched();
     let applied = metrics.last_applied.map_or(0, |id| id.index);

@@ -1,4 +1,4 @@
-//! What leaders do for the plan: fit voters to placement, and hand leadership to who should have it.
+//! Leaders fit their groups' voters to the placement, and hand leadership to the preferred node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use openraft::{EmptyNode, Instant as _};
 use roost_model::{Incarnation, NodeId};
 use tokio::time::timeout;
 
-use crate::cluster::{FIRST_UNIT, Shared};
 use crate::group::{Group, Role};
-use crate::kinds;
+use crate::message_kinds;
 use crate::meta::{MetaState, NodeRecord};
 use crate::raft::encoding::Malformed;
+use crate::shared::Shared;
 
 const TICK: Duration = Duration::from_millis(500);
 /// A replica may lag this many entries and still be handed leadership.
@@ -27,7 +27,7 @@ const FIT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for others to lead.
 const HAND_OVER: Duration = Duration::from_secs(3);
 /// How long it waits for them to know that it is leaving.
-const FAREWELL: Duration = Duration::from_millis(500);
+const LEAVING_DEADLINE: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tick = tokio::time::interval(TICK);
@@ -43,9 +43,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         if let Some(group) = shared.meta_group().filter(|group| leads(group)) {
             let nodes: Vec<NodeId> = meta.nodes.keys().copied().collect();
-            fit(&shared, group, &meta_voters(group, &nodes), &nodes).await;
+            fit_members(&shared, group, &meta_voters(group, &nodes), &nodes).await;
         }
-        let partitions: Vec<_> = shared.partitions.read().values().cloned().collect();
+        let partitions = shared.partitions();
         let led = partitions
             .iter()
             .filter(|partition| leads(&partition.inner.group));
@@ -53,26 +53,26 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             .map(|partition| {
                 (
                     &partition.inner.group,
-                    meta.replicas(FIRST_UNIT, partition.id()),
+                    meta.replicas(partition.unit(), partition.id()),
                 )
             })
             .collect();
         let fits = led
             .iter()
-            .map(|(group, replicas)| fit(&shared, group, replicas, replicas));
+            .map(|(group, replicas)| fit_members(&shared, group, replicas, replicas));
         join_all(fits).await;
         let busy = catching_up(&shared, &led);
         // One at a time: writes wait meanwhile, for longer when there are more.
         for (group, replicas) in led {
-            if settle_leadership(&shared, group, replicas, &busy).await {
+            if transfer_to_preferred(&shared, group, replicas, &busy).await {
                 break;
             }
         }
     }
 }
 
-/// A removed node hears of it from the others, if not from the log: who was down when it happened,
-/// or was cut off before the entry came, finds every door closed and is told why.
+/// A removed node hears of it from the others, if not from the log. One that was down at the time,
+/// or was cut off before the entry came, is refused by every peer with that reason.
 pub(crate) async fn watch_expulsion(shared: Arc<Shared>) {
     let mut expelled = shared.network.expelled();
     if expelled.wait_for(|expelled| *expelled).await.is_ok() {
@@ -95,7 +95,8 @@ fn stopped_replica(shared: &Shared) -> Option<String> {
             Ok(()) if group.has_panicked() => "it has panicked".to_owned(),
             Ok(()) => return None,
         };
-        let id = group.id.0;
+        // One that is no longer hosted was stopped on purpose, a moment ago.
+        let id = shared.group(group.id)?.id.0;
         Some(format!("the replica of group {id} has stopped: {error}"))
     })
 }
@@ -117,16 +118,16 @@ fn meta_voters(group: &Group, nodes: &[NodeId]) -> Vec<NodeId> {
 }
 
 /// Does what there is to do, as far as the group gets it done in time: one that has no majority at the
-/// moment holds up nobody else.
-async fn fit(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
-    let fitted = timeout(FIT, try_fit(shared, group, voters, members));
+/// moment holds up no other group.
+async fn fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
+    let fitted = timeout(FIT, try_fit_members(shared, group, voters, members));
     if fitted.await.is_err() {
         tracing::warn!(group = group.id.0, "voters cannot be changed at the moment");
     }
 }
 
-/// Adds who is missing as a learner, promotes, and drops who is no longer wanted.
-async fn try_fit(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
+/// Adds missing members as learners, promotes them, and drops unwanted ones.
+async fn try_fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
     if voters.is_empty() {
         return;
     }
@@ -157,7 +158,7 @@ async fn try_fit(shared: &Shared, group: &Group, voters: &[NodeId], members: &[N
         .copied()
         .filter(|id| !members.iter().any(|node| node.get() == *id))
         .collect();
-    if !ready || (votes(group, &wanted) && unwanted.is_empty()) {
+    if !ready || (has_exactly_voters(group, &wanted) && unwanted.is_empty()) {
         return;
     }
     tracing::info!(group = group.id.0, ?current, ?wanted, "changing the voters");
@@ -174,8 +175,8 @@ async fn try_fit(shared: &Shared, group: &Group, voters: &[NodeId], members: &[N
 }
 
 /// Whether these are the voters, and no others. There are two sets of them while they change, and for ever if
-/// who changed them stopped halfway: the majority of both is needed then.
-fn votes(group: &Group, wanted: &BTreeSet<u64>) -> bool {
+/// the leader that changed them stopped halfway: the majority of both is needed then.
+fn has_exactly_voters(group: &Group, wanted: &BTreeSet<u64>) -> bool {
     let metrics = group.raft.server_metrics();
     let metrics = metrics.borrow_watched();
     let sets = metrics.membership_config.membership().get_joint_config();
@@ -207,7 +208,7 @@ fn catching_up(shared: &Shared, led: &[(&Group, &[NodeId])]) -> BTreeSet<NodeId>
 }
 
 /// Hands leadership to the preferred leader once that one has nothing else to do.
-async fn settle_leadership(
+async fn transfer_to_preferred(
     shared: &Shared,
     group: &Group,
     replicas: &[NodeId],
@@ -242,7 +243,7 @@ fn is_leaving(shared: &Shared, node: NodeId) -> bool {
     said.is_some() && said == shared.network.links().borrow().get(&node).copied()
 }
 
-/// Takes note of what [`say_goodbye`] says.
+/// Takes note of what [`announce_leaving`] says.
 pub(crate) fn note_leaving(
     shared: &Shared,
     node: NodeId,
@@ -254,15 +255,15 @@ pub(crate) fn note_leaving(
 }
 
 /// Tells the others not to hand back what this node hands over.
-async fn say_goodbye(shared: &Shared) {
+async fn announce_leaving(shared: &Shared) {
     let peers: Vec<NodeId> = shared.network.links().borrow().keys().copied().collect();
     let incarnation = shared.storage.start.incarnation.get().to_le_bytes();
     let told = peers.into_iter().map(|peer| {
         let incarnation = Bytes::copy_from_slice(&incarnation);
         let network = &shared.network;
-        network.call(peer, kinds::LEAVING, incarnation, FAREWELL)
+        network.call(peer, message_kinds::LEAVING, incarnation, LEAVING_DEADLINE)
     });
-    // Who does not hear of it may hand something back, and notices soon that nobody took it.
+    // A peer that misses the call may hand a leadership back; an election follows when it is not taken.
     join_all(told).await;
 }
 
@@ -283,14 +284,14 @@ async fn transfer(group: &Group, to: NodeId) -> bool {
 /// Gives every leadership away before the node stops, and waits for the heirs to say that they lead: one that
 /// stops in the middle of an election takes its own vote with it.
 pub(crate) async fn hand_over(shared: &Shared) {
-    say_goodbye(shared).await;
+    announce_leaving(shared).await;
     if timeout(HAND_OVER, hand_over_in_turn(shared)).await.is_err() {
         tracing::warn!("stopping without having handed every leadership over");
     }
 }
 
 /// One after the other, as in [`run`]: a partition's writes wait for its own election then, and not for those of
-/// all. Who takes longer than his share of the time is waited for in the end.
+/// all. A group that exceeds its time slice is awaited after the others.
 async fn hand_over_in_turn(shared: &Shared) {
     let led: Vec<Group> = shared.groups().into_iter().filter(leads).collect();
     let share = HAND_OVER / (led.len() as u32 + 1);

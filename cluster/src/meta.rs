@@ -1,18 +1,22 @@
-//! The meta group: who is in the cluster, which partition lives where, and each hub's settings.
+//! The meta group: the cluster's nodes and hubs, the placement of partitions, and each hub's settings.
 //!
 //! Every node holds a replica, so reads are local: a change of the state is published through a
-//! watch channel to whoever acts on it (group hosting, routing, authorization).
+//! watch channel to group hosting, routing and authorization.
 
 mod access;
 mod command;
 mod machine;
 mod outcome;
+#[cfg(test)]
+pub(crate) mod samples;
 mod settings;
 mod state;
+mod version;
 
 pub use access::AccessCommand;
 pub use command::{MetaCommand, NewUnit};
-pub(crate) use machine::{MetaMachine, VERSION, decode_command, encode_command, version_of};
+pub(crate) use machine::{MetaMachine, decode_command, encode_command};
 pub use outcome::{MetaOutcome, MetaRejection};
-pub use settings::HubSettings;
+pub use settings::{HubCertificate, HubSettings};
 pub use state::{MetaState, NodeRecord, UnitRecord};
+pub(crate) use version::{VERSION, decode_since, version_of};

@@ -1,4 +1,4 @@
-//! What the cluster layer measures.
+//! The metrics of the cluster layer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,10 +6,9 @@ use std::time::Duration;
 use metrics::{
     Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
-use roost_model::{NodeId, PartitionId, Timestamp};
+use roost_model::{HubName, NodeId, PartitionId, Timestamp};
 
-/// Names, units and meanings, for the endpoint's HELP lines.
-pub fn describe() {
+pub(crate) fn describe() {
     describe_counter!(
         "roost_raft_entries_proposed_total",
         Unit::Count,
@@ -71,7 +70,6 @@ pub fn describe() {
         Unit::Seconds,
         "by how much a partition's newest event is dated in the future"
     );
-    crate::rpc::describe_metrics();
 }
 
 fn describe_hub() {
@@ -114,22 +112,28 @@ pub(crate) fn clock_offsets<'a>(
     }
 }
 
-pub(crate) fn partitions_led(count: usize) {
-    gauge!("roost_partitions_led").set(count as f64);
-}
-
 pub(crate) fn nodes_down(count: usize) {
     gauge!("roost_nodes_down").set(count as f64);
 }
 
-pub(crate) fn hub(partitions: usize, copies_behind: usize) {
-    gauge!("roost_partitions").set(partitions as f64);
-    gauge!("roost_copies_behind").set(copies_behind as f64);
+pub(crate) fn partitions(hub: &HubName, all: usize, led: usize, copies_behind: usize) {
+    let hub = [("hub", hub.to_string())];
+    gauge!("roost_partitions", &hub).set(all as f64);
+    gauge!("roost_partitions_led", &hub).set(led as f64);
+    gauge!("roost_copies_behind", &hub).set(copies_behind as f64);
 }
 
-pub(crate) fn identities(led: u64, allowed: u64) {
-    gauge!("roost_identities").set(led as f64);
-    gauge!("roost_identities_allowed").set(allowed as f64);
+pub(crate) fn identities(hub: &HubName, led: u64, allowed: u64) {
+    let hub = [("hub", hub.to_string())];
+    gauge!("roost_identities", &hub).set(led as f64);
+    gauge!("roost_identities_allowed", &hub).set(allowed as f64);
+}
+
+/// Zeroes the gauges of a name that no hub has any more: an alert on them would never end.
+pub(crate) fn forget_hub(hub: &HubName, partition_count: u16) {
+    partitions(hub, 0, 0, 0);
+    identities(hub, 0, 0);
+    (0..partition_count).for_each(|number| dated_ahead(hub, PartitionId(number), Duration::ZERO));
 }
 
 pub(crate) fn clocks_heard(voters: usize) {
@@ -140,9 +144,12 @@ pub(crate) fn clock_stepped() {
     counter!("roost_clock_steps_total").increment(1);
 }
 
-pub(crate) fn dated_ahead(partition: PartitionId, ahead: Duration) {
-    gauge!("roost_partition_dated_ahead_seconds", "partition" => partition.to_string())
-        .set(ahead.as_secs_f64());
+pub(crate) fn dated_ahead(hub: &HubName, partition: PartitionId, ahead: Duration) {
+    let labels = [
+        ("hub", hub.to_string()),
+        ("partition", partition.to_string()),
+    ];
+    gauge!("roost_partition_dated_ahead_seconds", &labels).set(ahead.as_secs_f64());
 }
 
 /// Seconds since 1970.

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use roost_model::{PartitionId, SequenceNumber, UnitId};
 use roost_partition::{AppendEvents, Command, Outcome, Reader};
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use crate::group::{Group, NotLeading, Role};
 use crate::proposer::{Exceptions, ProposeError, Proposer};
-use crate::reading::Standing;
+use crate::replica_health::ReplicaHealth;
 
 /// A hosted replica of a partition. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -24,7 +25,8 @@ pub(crate) struct Hosted {
     pub(crate) reader: Reader,
     pub(crate) proposer: Proposer,
     pub(crate) appended: watch::Receiver<SequenceNumber>,
-    pub(crate) standing: Standing,
+    pub(crate) health: ReplicaHealth,
+    pub(crate) opened: Instant,
 }
 
 // === impl PartitionHandle ===
@@ -45,7 +47,7 @@ impl PartitionHandle {
         self.inner.group.role.clone()
     }
 
-    /// What this replica has applied.
+    /// Reads the state that this replica has applied.
     pub fn reader(&self) -> &Reader {
         &self.inner.reader
     }

@@ -1,46 +1,70 @@
 //! Which nodes hold which partition: a pure plan, the same on every node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use roost_model::NodeId;
 
-/// Fits `current` to `nodes`: gone nodes leave, missing replicas are filled, and replicas move
+/// The nodes that a hub may use, and how much of other hubs each one has.
+#[derive(Debug, Clone)]
+pub(crate) struct Load {
+    replicas: BTreeMap<NodeId, usize>,
+    leads: BTreeMap<NodeId, usize>,
+}
+
+// === impl Load ===
+
+impl Load {
+    pub(crate) fn new(nodes: impl Iterator<Item = NodeId>) -> Load {
+        let replicas: BTreeMap<_, _> = nodes.map(|node| (node, 0)).collect();
+        Load {
+            leads: replicas.clone(),
+            replicas,
+        }
+    }
+
+    /// Counts the placement of one more hub.
+    pub(crate) fn add(&mut self, placement: &[Vec<NodeId>]) {
+        for node in placement.iter().flatten() {
+            self.replicas.entry(*node).and_modify(|count| *count += 1);
+        }
+        for node in placement.iter().filter_map(|replicas| replicas.first()) {
+            self.leads.entry(*node).and_modify(|count| *count += 1);
+        }
+    }
+}
+
+/// Fits `current` to the nodes: gone nodes leave, missing replicas are filled, and replicas move
 /// from the fullest to the emptiest node while that evens things out. As few replicas move as
 /// that takes. The first node of each list is the preferred leader; those are spread evenly too.
-pub(crate) fn plan(
-    current: &[Vec<NodeId>],
-    nodes: &BTreeSet<NodeId>,
-    replication: u8,
-) -> Vec<Vec<NodeId>> {
-    let wanted = usize::from(replication).min(nodes.len());
+pub(crate) fn plan(current: &[Vec<NodeId>], others: &Load, replication: u8) -> Vec<Vec<NodeId>> {
+    let wanted = usize::from(replication).min(others.replicas.len());
     let mut plan: Vec<Vec<NodeId>> = current
         .iter()
         .map(|replicas| {
             replicas
                 .iter()
                 .copied()
-                .filter(|node| nodes.contains(node))
+                .filter(|node| others.replicas.contains_key(node))
                 .collect()
         })
         .collect();
     plan.iter_mut()
         .for_each(|replicas| replicas.truncate(wanted));
-    fill(&mut plan, nodes, wanted);
-    even_out(&mut plan, nodes);
-    spread_leaders(&mut plan, nodes);
+    fill(&mut plan, others, wanted);
+    even_out(&mut plan, others);
+    spread_leaders(&mut plan, others);
     plan
 }
 
-fn load(plan: &[Vec<NodeId>], nodes: &BTreeSet<NodeId>) -> BTreeMap<NodeId, usize> {
-    let mut load: BTreeMap<NodeId, usize> = nodes.iter().map(|node| (*node, 0)).collect();
-    for node in plan.iter().flatten() {
-        *load.entry(*node).or_default() += 1;
-    }
-    load
+/// Replicas on each node: those of the other hubs, and those of this plan.
+fn load(plan: &[Vec<NodeId>], others: &Load) -> BTreeMap<NodeId, usize> {
+    let mut load = others.clone();
+    load.add(plan);
+    load.replicas
 }
 
-fn fill(plan: &mut [Vec<NodeId>], nodes: &BTreeSet<NodeId>, wanted: usize) {
-    let mut load = load(plan, nodes);
+fn fill(plan: &mut [Vec<NodeId>], others: &Load, wanted: usize) {
+    let mut load = load(plan, others);
     for replicas in plan {
         while replicas.len() < wanted {
             let emptiest = load
@@ -55,8 +79,8 @@ fn fill(plan: &mut [Vec<NodeId>], nodes: &BTreeSet<NodeId>, wanted: usize) {
     }
 }
 
-fn even_out(plan: &mut [Vec<NodeId>], nodes: &BTreeSet<NodeId>) {
-    let mut load = load(plan, nodes);
+fn even_out(plan: &mut [Vec<NodeId>], others: &Load) {
+    let mut load = load(plan, others);
     loop {
         let fullest = load.iter().max_by_key(|(node, count)| (**count, **node));
         let emptiest = load.iter().min_by_key(|(node, count)| (**count, **node));
@@ -80,13 +104,13 @@ fn even_out(plan: &mut [Vec<NodeId>], nodes: &BTreeSet<NodeId>) {
 }
 
 /// Rotates lists so that each node is preferred about equally often.
-fn spread_leaders(plan: &mut [Vec<NodeId>], nodes: &BTreeSet<NodeId>) {
-    let mut leads: BTreeMap<NodeId, usize> = nodes.iter().map(|node| (*node, 0)).collect();
+fn spread_leaders(plan: &mut [Vec<NodeId>], others: &Load) {
+    let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     for replicas in plan {
         let fewest = replicas
             .iter()
             .enumerate()
-            .min_by_key(|(at, node)| (leads.get(node).copied().unwrap_or(0), *at))
+            .min_by_key(|(at, node)| (leads.get(node), others.leads.get(node), *at))
             .map(|(at, _)| at);
         if let Some(at) = fewest {
             replicas.swap(0, at);
@@ -99,8 +123,8 @@ fn spread_leaders(plan: &mut [Vec<NodeId>], nodes: &BTreeSet<NodeId>) {
 mod tests {
     use super::*;
 
-    fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
-        ids.iter().map(|id| NodeId(*id)).collect()
+    fn nodes(ids: &[u64]) -> Load {
+        Load::new(ids.iter().map(|id| NodeId(*id)))
     }
 
     fn leads(plan: &[Vec<NodeId>], node: u64) -> usize {

@@ -7,13 +7,12 @@ use openraft::errors::{ClientWriteError, RaftError};
 use roost_model::{NodeId, codec};
 use tokio::time::{Instant, timeout_at};
 
-use crate::cluster::{Cluster, Shared};
-use crate::inbound::{NOT_LEADER, NOT_READY, UNCERTAIN, refused};
-use crate::kinds;
+use crate::message_kinds;
 use crate::meta::{MetaCommand, MetaOutcome, decode_command, encode_command};
-use crate::raft::server::MALFORMED;
 use crate::raft::types::{Proposal, Reply};
+use crate::refusal::{MALFORMED, NOT_LEADER, NOT_READY, UNCERTAIN, refused};
 use crate::rpc::{CallError, Refused};
+use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -24,7 +23,7 @@ const RETRY: Duration = Duration::from_millis(50);
 /// The meta group did not answer in time, or it is not known whether it did what was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the cluster has no leader at the moment: {0}")]
-pub struct MetaUnavailable(String);
+pub struct MetaUnavailable(pub(crate) String);
 
 /// Why one attempt came to nothing.
 enum Failure {
@@ -86,7 +85,7 @@ impl Shared {
         }
     }
 
-    /// Asks the leader that this node knows of, and then whoever can be reached. A leader that does not know
+    /// Asks the leader that this node knows of, and then every reachable peer. A leader that does not know
     /// where this node is now cannot tell it that it leads.
     async fn propose_meta_once(&self, payload: Bytes) -> Result<Bytes, Failure> {
         let leader = self.meta_group().and_then(|group| group.known_leader());
@@ -100,7 +99,7 @@ impl Shared {
                     .map_err(CallError::from)
             } else {
                 self.network
-                    .call(node, kinds::META_PROPOSE, payload.clone(), ASK)
+                    .call(node, message_kinds::META_PROPOSE, payload.clone(), ASK)
                     .await
             };
             match answer {
@@ -117,9 +116,12 @@ impl Shared {
         let group = self
             .meta_group()
             .ok_or_else(|| refused(NOT_READY, "starting"))?;
-        // What is in the log every node must be able to apply, or it ends.
-        decode_command(self.config.newest_level, &payload)
+        // A node ends when it cannot apply an entry of the log.
+        let command = decode_command(self.config.newest_level, &payload)
             .map_err(|error| refused(MALFORMED, error))?;
+        if !command.is_allowed_at(self.meta_state().level) {
+            return Err(refused(NOT_READY, "the cluster's upgrade is not finished"));
+        }
         match group.raft.client_write(Proposal(payload)).await {
             Ok(response) => match response.data {
                 Reply::Meta(outcome) => Ok(codec::encode(VERSION, &outcome).into()),

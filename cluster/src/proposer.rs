@@ -19,17 +19,17 @@ use futures::{FutureExt as _, StreamExt as _};
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use roost_engine::SeededBug;
-use roost_model::NodeId;
+use roost_model::{NodeId, UnitId};
 use roost_partition::{AppendEvents, AppendRejection, Command, Envelope, HubEvents, Outcome};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::clock::Clock;
-use crate::cluster::FIRST_UNIT;
 use crate::meta::MetaState;
 use crate::metrics;
+use crate::raft::Raft;
 use crate::raft::encoding::log_id;
-use crate::raft::types::{Proposal, Raft, Reply, TypeConfig};
+use crate::raft::types::{Proposal, Reply, TypeConfig};
 
 /// Proposals that may wait for their turn; beyond it callers wait.
 const QUEUE: usize = 4096;
@@ -66,11 +66,11 @@ pub(crate) struct Proposer {
 #[derive(Debug)]
 struct Item {
     term: u64,
-    work: Work,
+    work: Proposed,
 }
 
 #[derive(Debug)]
-enum Work {
+enum Proposed {
     Command(Command, oneshot::Sender<Result<Outcome, ProposeError>>),
     Commands(
         Vec<Command>,
@@ -82,7 +82,7 @@ enum Work {
     ),
 }
 
-/// One entry in the making, and who waits for what in it.
+/// One entry in the making, and the callers that wait for its outcomes.
 struct Entry {
     term: u64,
     commands: Vec<Command>,
@@ -105,11 +105,12 @@ impl Proposer {
     /// Starts the partition's proposing task; it ends when the last handle is dropped.
     pub(crate) fn start(
         raft: Raft,
+        unit: UnitId,
         clock: Arc<dyn Clock>,
         meta: watch::Receiver<Arc<MetaState>>,
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(QUEUE);
-        tokio::spawn(run(raft, clock, meta, waiting));
+        tokio::spawn(run(raft, unit, clock, meta, waiting));
         Proposer { queue }
     }
 
@@ -132,7 +133,7 @@ impl Proposer {
         let (done, outcome) = oneshot::channel();
         self.enqueue(Item {
             term,
-            work: Work::Command(command, done),
+            work: Proposed::Command(command, done),
         })
         .await?;
         Ok(outcome)
@@ -146,7 +147,7 @@ impl Proposer {
         commands: Vec<Command>,
     ) -> Result<Vec<Outcome>, ProposeError> {
         let (done, outcomes) = oneshot::channel();
-        let work = Work::Commands(commands, done);
+        let work = Proposed::Commands(commands, done);
         self.enqueue(Item { term, work }).await?;
         outcomes.await.unwrap_or(Err(ProposeError::Unknown))
     }
@@ -161,7 +162,7 @@ impl Proposer {
         let (done, outcome) = oneshot::channel();
         self.enqueue(Item {
             term,
-            work: Work::Append(append, done),
+            work: Proposed::Append(append, done),
         })
         .await?;
         Ok(outcome)
@@ -177,6 +178,7 @@ impl Proposer {
 
 async fn run(
     raft: Raft,
+    unit: UnitId,
     clock: Arc<dyn Clock>,
     meta: watch::Receiver<Arc<MetaState>>,
     mut queue: mpsc::Receiver<Item>,
@@ -196,7 +198,7 @@ async fn run(
                 }
                 for entry in pack(items.drain(..)) {
                     let begun = Instant::now();
-                    let answered = submit(&raft, clock.as_ref(), &meta, entry).await;
+                    let answered = submit(&raft, unit, clock.as_ref(), &meta, entry).await;
                     in_flight.push(answered.map(move |()| begun.elapsed()));
                 }
             }
@@ -231,13 +233,14 @@ fn pack(items: impl Iterator<Item = Item>) -> Vec<Entry> {
 /// Hands the entry to the Raft core; the returned future ends when its outcomes are delivered.
 async fn submit(
     raft: &Raft,
+    unit: UnitId,
     clock: &dyn Clock,
     meta: &watch::Receiver<Arc<MetaState>>,
     entry: Entry,
 ) -> impl Future<Output = ()> + use<> {
     let envelope = Envelope {
         at: clock.now(),
-        hub: hub_events(meta, &entry.commands),
+        hub: hub_events(meta, unit, &entry.commands),
         commands: entry.commands,
     };
     let bytes = envelope.encode_at(meta.borrow().level);
@@ -265,14 +268,18 @@ async fn submit(
     }
 }
 
-/// What the hub says of itself in the event stream about these commands; telemetry says nothing of it.
-fn hub_events(meta: &watch::Receiver<Arc<MetaState>>, commands: &[Command]) -> Option<HubEvents> {
+/// The hub's own events that these commands may add to the stream. Telemetry adds none.
+fn hub_events(
+    meta: &watch::Receiver<Arc<MetaState>>,
+    unit: UnitId,
+    commands: &[Command],
+) -> Option<HubEvents> {
     let telemetry = |command| matches!(command, &Command::AppendEvents(_));
     if commands.iter().all(telemetry) {
         return None;
     }
     let meta = meta.borrow();
-    let hub = &meta.units.get(&FIRST_UNIT)?.settings.configuration;
+    let hub = &meta.units.get(&unit)?.settings.configuration;
     (!hub.events.is_empty()).then(|| HubEvents::new(&hub.name, hub.events))
 }
 
@@ -350,21 +357,21 @@ impl Entry {
         }
     }
 
-    fn push(&mut self, work: Work) {
+    fn push(&mut self, work: Proposed) {
         match work {
-            Work::Command(command, done) => {
+            Proposed::Command(command, done) => {
                 self.close_append();
                 self.size += command.size_hint();
                 self.commands.push(command);
                 self.waiting.push(Waiting::Command(done));
             }
-            Work::Commands(commands, done) => {
+            Proposed::Commands(commands, done) => {
                 self.close_append();
                 self.size += commands.iter().map(Command::size_hint).sum::<usize>();
                 self.waiting.push(Waiting::Commands(commands.len(), done));
                 self.commands.extend(commands);
             }
-            Work::Append(append, done) => {
+            Proposed::Append(append, done) => {
                 if self.count == 0 {
                     self.waiting.push(Waiting::Appends(Vec::new()));
                 }

@@ -13,9 +13,12 @@ pub(crate) mod encoding;
 pub(crate) mod log_store;
 pub(crate) mod machine;
 pub(crate) mod network;
+mod pacemaker;
 pub(crate) mod server;
 pub(crate) mod snapshot;
 pub(crate) mod state_machine;
 #[cfg(test)]
 mod suite;
 pub(crate) mod types;
+
+pub(crate) type Raft = openraft::Raft<types::TypeConfig, state_machine::StateMachine>;

@@ -1,23 +1,21 @@
 //! Which replicas may answer readers of events.
 //!
-//! What a replica has applied is committed and never changes, so any replica can answer. One that
+//! Applied entries are committed and never change, so any replica can answer. One that
 //! hears nothing, or lags, would let time stand still for its readers; these are better off elsewhere.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_model::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, FIRST_UNIT, Shared};
 use crate::group::Role;
+use crate::hub::Hub;
 use crate::partition::PartitionHandle;
+use crate::replica_health::{LeaderContact, Progress};
+use crate::shared::Shared;
 
 pub(crate) mod barrier;
-mod standing;
 
-pub(crate) use standing::Standing;
-use standing::{Progress, Touch};
-
-/// What is asked of a replica that is to answer a reader.
+/// The requirement on a replica that is to answer a reader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fitness {
     /// It hears from its leader and keeps up.
@@ -26,9 +24,9 @@ pub enum Fitness {
     Whole,
 }
 
-// === impl Cluster ===
+// === impl Hub ===
 
-impl Cluster {
+impl Hub {
     /// This node's replica of a partition, if it may answer readers. One that has stopped, as after
     /// damage, that is to go, or that has just come and is not a voter yet never may.
     pub fn reading_replica(
@@ -39,12 +37,12 @@ impl Cluster {
         let shared = self.shared();
         let local = self.partition(partition)?;
         let meta = shared.meta_state();
-        let stays = meta.replicas(FIRST_UNIT, partition).contains(&shared.me);
+        let stays = meta.replicas(self.id(), partition).contains(&shared.me);
         if !stays || !local.inner.group.voters().contains(&shared.me) {
             return None;
         }
         let progress = progress(shared, &local)?;
-        let in_touch = local.inner.standing.look(progress, Instant::now());
+        let in_touch = local.inner.health.is_fit(progress, Instant::now());
         (in_touch || fitness == Fitness::Whole).then_some(local)
     }
 
@@ -53,7 +51,7 @@ impl Cluster {
     pub fn other_replicas(&self, partition: PartitionId) -> Vec<NodeId> {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let replicas = meta.replicas(FIRST_UNIT, partition).iter().copied();
+        let replicas = meta.replicas(self.id(), partition).iter().copied();
         let others = replicas.filter(|node| *node != shared.me && shared.network.is_up(*node));
         let turn = shared.me.get() as usize + usize::from(partition.get());
         in_order(others.collect(), self.leader_hint(partition), turn)
@@ -80,15 +78,15 @@ fn progress(shared: &Shared, replica: &PartitionHandle) -> Option<Progress> {
     let metrics = metrics.borrow_watched();
     metrics.running_state.as_ref().ok()?;
     let role = *group.role.borrow();
-    let touch = match role {
-        Role::Leader { .. } => Touch::Leads,
+    let contact = match role {
+        Role::Leader { .. } => LeaderContact::Leads,
         Role::Follower {
             leader: Some(leader),
-        } if shared.network.is_up(leader) => Touch::Hears,
-        Role::Follower { .. } => Touch::None,
+        } if shared.network.is_up(leader) => LeaderContact::Hears,
+        Role::Follower { .. } => LeaderContact::None,
     };
     Some(Progress {
-        touch,
+        contact,
         committed: metrics.cluster_committed.map_or(0, |at| at.index),
         applied: metrics.last_applied.map_or(0, |at| at.index),
     })

@@ -20,7 +20,8 @@ use std::path::PathBuf;
 use roost_engine::EngineError;
 use roost_partition::PartitionError;
 
-use crate::storage::StorageError;
+use crate::meta::MetaRejection;
+use crate::storage_error::StorageError;
 
 pub use rescue::Rescue;
 pub use restore::Restore;
@@ -42,9 +43,12 @@ pub enum RecoveryError {
     /// Folders of two clusters were given.
     #[error("{0} holds data of another cluster")]
     OtherCluster(PathBuf),
-    /// What an earlier rescue put aside is still there.
+    /// The databases that an earlier rescue put aside are still there.
     #[error("{0} is left from an earlier rescue: delete it, or move it away")]
     EarlierRescue(PathBuf),
+    /// The hubs of several backups do not fit one cluster.
+    #[error(transparent)]
+    Rejected(#[from] MetaRejection),
     /// A folder cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),

@@ -1,8 +1,8 @@
 //! Taking a node out of the cluster, when the others can do without it.
 //!
 //! A removed node is cut off at once, and the replicas that it held are made anew elsewhere afterwards.
-//! Whoever removes another one before that has happened can leave a group without a majority of its
-//! voters, and then nobody can ever change them. So the leaders of all groups are asked first who
+//! Removing another one before that has happened can leave a group without a majority of its
+//! voters, which can then never be changed. So the leaders of all groups are asked first who
 //! votes:
 //!
 //! ```text
@@ -18,16 +18,16 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use roost_model::{NodeId, PartitionId, codec};
+use roost_model::{NodeId, codec};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::{Cluster, FIRST_UNIT, Shared};
 use crate::group::Group;
-use crate::ids::{META_GROUP, partition_group};
-use crate::kinds;
+use crate::ids::META_GROUP;
 use crate::membership;
-use crate::meta::{MetaCommand, MetaOutcome, MetaRejection};
+use crate::message_kinds;
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
 use crate::propose::MetaUnavailable;
+use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
 /// For elections that are under way, and voters that are just being changed.
@@ -64,7 +64,7 @@ pub enum RemovalError {
     NoLeader(String),
 }
 
-/// What the leader of a group tells of it.
+/// A leader's report on its group.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Led {
     pub(crate) group: u32,
@@ -110,17 +110,13 @@ impl Shared {
     async fn try_remove(&self, node: NodeId) -> Result<(), RemovalError> {
         let meta = self.meta_state();
         let after = meta.retired.len() as u32;
-        // Whom the meta group does not know, or does not let go, it refuses itself.
+        // The meta group itself refuses an unknown node, and the last one.
         if meta.nodes.contains_key(&node) && meta.nodes.len() > 1 {
             let staying: BTreeSet<NodeId> = meta.nodes.keys().copied().collect();
-            let groups = meta
-                .units
-                .get(&FIRST_UNIT)
-                .map_or(0, |unit| unit.placement.len());
             let led = self.ask_leaders(&staying).await;
             let led = led.into_iter().flat_map(|(_, led)| led);
             let led = led.map(|led| (led.group, led)).collect();
-            judge(node, &staying, groups as u16, &led)?;
+            check_dispensable(node, &staying, &meta, &led)?;
         }
         let command = MetaCommand::Remove { node, after };
         match self.propose_meta(command).await {
@@ -130,7 +126,7 @@ impl Shared {
         }
     }
 
-    /// What nodes tell of the groups that they lead, as far as they answer.
+    /// The nodes' reports on the groups that they lead; empty for a node that does not answer.
     pub(crate) async fn ask_leaders(&self, nodes: &BTreeSet<NodeId>) -> Vec<(NodeId, Vec<Led>)> {
         let ask = async |node: &NodeId| (*node, self.ask_leader(*node).await);
         join_all(nodes.iter().map(ask)).await
@@ -142,7 +138,7 @@ impl Shared {
         }
         let call = self
             .network
-            .call(node, kinds::LED, Bytes::new(), ASK_DEADLINE);
+            .call(node, message_kinds::LED, Bytes::new(), ASK_DEADLINE);
         let answer = call.await.ok();
         let decoded = answer.and_then(|bytes| codec::decode::<Vec<Led>>(VERSION, &bytes).ok());
         decoded.map(|(_, led)| led).unwrap_or_default()
@@ -184,26 +180,21 @@ impl Shared {
     }
 }
 
-/// Answers [`kinds::LED`].
-pub(crate) async fn answer(shared: &Shared) -> Bytes {
+/// Answers [`message_kinds::LED`].
+pub(crate) async fn answer_led(shared: &Shared) -> Bytes {
     codec::encode(VERSION, &shared.led().await).into()
 }
 
 /// Whether every group can do without `node`. `staying` are the nodes of the roster.
-pub(crate) fn judge(
+pub(crate) fn check_dispensable(
     node: NodeId,
     staying: &BTreeSet<NodeId>,
-    partitions: u16,
+    meta: &MetaState,
     led: &BTreeMap<u32, Led>,
 ) -> Result<(), RemovalError> {
-    let partitions = (0..partitions).map(|number| {
-        let id = partition_group(FIRST_UNIT, PartitionId(number));
-        (id.0, format!("partition {number}"))
-    });
-    let meta = (META_GROUP.0, "the meta group".to_owned());
-    for (group, name) in std::iter::once(meta).chain(partitions) {
-        let Some(led) = led.get(&group) else {
-            return Err(RemovalError::NoLeader(name));
+    for group in std::iter::once(META_GROUP).chain(meta.partition_groups()) {
+        let Some(led) = led.get(&group.0) else {
+            return Err(RemovalError::NoLeader(meta.group_name(group)));
         };
         let others: BTreeSet<NodeId> = led
             .reached
@@ -218,7 +209,7 @@ pub(crate) fn judge(
         if let Some(voters) = lost {
             return Err(RemovalError::NeedsIt {
                 node,
-                group: name,
+                group: meta.group_name(group),
                 voters: list(voters),
                 others: list(&voters.intersection(&others).copied().collect()),
             });
@@ -237,7 +228,11 @@ fn list(nodes: &BTreeSet<NodeId>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use roost_model::PartitionId;
+
     use super::*;
+    use crate::ids::{FIRST_UNIT, partition_group};
+    use crate::meta::samples::with_hubs;
 
     fn nodes<const N: usize>(ids: [u64; N]) -> BTreeSet<NodeId> {
         ids.into_iter().map(NodeId).collect()
@@ -258,9 +253,15 @@ mod tests {
     fn one_of_three_may_go_whether_it_is_there_or_not() {
         let staying = nodes([1, 2, 3]);
         let all = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
-        assert_eq!(judge(NodeId(3), &staying, 1, &all), Ok(()));
+        assert_eq!(
+            check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &all),
+            Ok(())
+        );
         let without = led(&[nodes([1, 2, 3])], nodes([1, 2]));
-        assert_eq!(judge(NodeId(3), &staying, 1, &without), Ok(()));
+        assert_eq!(
+            check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &without),
+            Ok(())
+        );
     }
 
     #[test]
@@ -268,20 +269,23 @@ mod tests {
         // Node 1 was removed, and its replica has not moved to node 3 yet.
         let staying = nodes([2, 3, 4]);
         let group = led(&[nodes([1, 2, 4])], nodes([2, 4]));
-        let refused = judge(NodeId(4), &staying, 1, &group).unwrap_err();
+        let refused = check_dispensable(NodeId(4), &staying, &with_hubs(&[1]), &group).unwrap_err();
         assert_eq!(
             refused.to_string(),
             "without node 4 the meta group would have no majority: its voters are 1, 2, 4, of which \
              2 would be left; wait until it has moved, or bring a node back"
         );
-        assert_eq!(judge(NodeId(3), &staying, 1, &group), Ok(()));
+        assert_eq!(
+            check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &group),
+            Ok(())
+        );
     }
 
     #[test]
     fn nobody_goes_who_is_needed_because_another_one_is_down() {
         let staying = nodes([1, 2, 3]);
         let group = led(&[nodes([1, 2, 3])], nodes([1, 2]));
-        assert!(judge(NodeId(2), &staying, 1, &group).is_err());
+        assert!(check_dispensable(NodeId(2), &staying, &with_hubs(&[1]), &group).is_err());
     }
 
     #[test]
@@ -289,15 +293,21 @@ mod tests {
         let staying = nodes([2, 3, 4, 5]);
         let change = [nodes([1, 2, 3]), nodes([2, 3, 4])];
         let group = led(&change, nodes([2, 3, 4]));
-        assert_eq!(judge(NodeId(4), &staying, 1, &group), Ok(()));
-        assert!(judge(NodeId(3), &staying, 1, &group).is_err());
+        assert_eq!(
+            check_dispensable(NodeId(4), &staying, &with_hubs(&[1]), &group),
+            Ok(())
+        );
+        assert!(check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &group).is_err());
     }
 
     #[test]
     fn a_group_that_nobody_leads_lets_nobody_go() {
         let staying = nodes([1, 2, 3]);
         let group = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
-        let refused = judge(NodeId(3), &staying, 2, &group);
+        let refused = check_dispensable(NodeId(3), &staying, &with_hubs(&[2]), &group);
         assert_eq!(refused, Err(RemovalError::NoLeader("partition 1".into())));
+        let refused = check_dispensable(NodeId(3), &staying, &with_hubs(&[1, 1]), &group);
+        let name = "partition 0 of hub1.local".into();
+        assert_eq!(refused, Err(RemovalError::NoLeader(name)));
     }
 }

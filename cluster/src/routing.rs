@@ -1,26 +1,19 @@
 //! Where to send what is for a partition's leader.
 
-use dashmap::DashMap;
 use roost_model::{NodeId, PartitionId};
 
-use crate::cluster::{Cluster, FIRST_UNIT};
 use crate::group::Role;
+use crate::hub::Hub;
 
-/// What others said about leaders, or whom to ask next.
-#[derive(Debug, Default)]
-pub(crate) struct Hints {
-    leaders: DashMap<PartitionId, NodeId>,
-}
+// === impl Hub ===
 
-// === impl Cluster ===
-
-impl Cluster {
+impl Hub {
     /// The leader as far as it is known here, else a node that holds a replica and may know. None
     /// during an election, when there is nobody to ask.
     pub fn route(&self, partition: PartitionId) -> Option<NodeId> {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let replicas = meta.replicas(FIRST_UNIT, partition);
+        let replicas = meta.replicas(self.id(), partition);
         if let Some(local) = self.partition(partition) {
             let role = *local.role().borrow();
             let stays = replicas.contains(&shared.me);
@@ -35,7 +28,7 @@ impl Cluster {
         }
         let others = replicas.iter().copied();
         let mut others = others.filter(|node| *node != shared.me && shared.network.is_up(*node));
-        let hint = shared.hints.of(partition);
+        let hint = self.local.leader_hint(partition);
         match hint.filter(|hint| others.clone().any(|node| node == *hint)) {
             Some(hint) => Some(hint),
             None => others.next(),
@@ -47,17 +40,17 @@ impl Cluster {
         let shared = self.shared();
         let local = self.partition(partition);
         let known = local.and_then(|local| local.role().borrow().leader(shared.me));
-        known.or_else(|| shared.hints.of(partition))
+        known.or_else(|| self.local.leader_hint(partition))
     }
 
-    /// A node that was asked as the leader said that it does not lead, but perhaps who does.
+    /// Notes that `asked` does not lead, and the leader that it named, if any.
     pub fn misrouted(&self, partition: PartitionId, asked: NodeId, leader: Option<NodeId>) {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let replicas = meta.replicas(FIRST_UNIT, partition);
+        let replicas = meta.replicas(self.id(), partition);
         let next = leader.or_else(|| after(replicas, asked, shared.me));
         if let Some(next) = next {
-            shared.hints.leaders.insert(partition, next);
+            self.local.leader_hints.insert(partition, next);
         }
     }
 }
@@ -67,14 +60,6 @@ fn after(replicas: &[NodeId], asked: NodeId, me: NodeId) -> Option<NodeId> {
     let at = replicas.iter().position(|node| *node == asked)?;
     let turn = replicas.iter().cycle().skip(at + 1).take(replicas.len());
     turn.copied().find(|node| *node != me)
-}
-
-// === impl Hints ===
-
-impl Hints {
-    fn of(&self, partition: PartitionId) -> Option<NodeId> {
-        self.leaders.get(&partition).map(|leader| *leader)
-    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::rpc::{Refused, Stream};
 /// Sends the answer to one call, whenever it is there and from wherever.
 pub type Reply = Box<dyn FnOnce(Result<Bytes, Refused>) + Send>;
 
-/// What the layer above does with messages from other nodes.
+/// The layer above, as the receiver of one hub's messages from other nodes.
 pub trait Service: Send + Sync + 'static {
     /// A call. Runs on the link's reading task, in the order of arrival: it must not block, only
     /// queue or spawn.

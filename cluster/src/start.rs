@@ -11,7 +11,7 @@ use roost_engine::{Batch, StateStore};
 use roost_model::Incarnation;
 use roost_model::codec::{self, Version};
 
-use crate::storage::StorageError;
+use crate::storage_error::StorageError;
 
 const ROW: &[u8] = b"start";
 const ROW_VERSION: u8 = 1;
@@ -29,7 +29,7 @@ pub struct Start {
     pub after: u64,
 }
 
-/// What the data folder remembers.
+/// The marks that the data folder stores.
 #[derive(Debug, Default, Encode, Decode)]
 struct Row {
     mark: u64,

@@ -1,11 +1,15 @@
-//! What a node can tell of the cluster: for operators, health checks and the command line.
+//! The cluster's status as one node knows it, for operators, health checks and the command line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_engine::GroupId;
+use roost_model::{NodeId, PartitionId, UnitId};
 use serde::Serialize;
 
-use crate::cluster::{Cluster, FIRST_UNIT};
+use crate::hub::Hub;
+use crate::ids::{META_GROUP, partition_group};
+use crate::meta::{MetaState, UnitRecord};
 use crate::time::TimeSource;
 
 /// The cluster as one node sees it.
@@ -20,7 +24,11 @@ pub struct ClusterStatus {
     pub meta_leader: Option<u64>,
     /// All nodes.
     pub nodes: Vec<NodeStatus>,
-    /// All partitions of the hub.
+    /// All hubs, the oldest first.
+    pub hubs: Vec<HubStatus>,
+    /// The hub whose partitions are listed.
+    pub hub: String,
+    /// All partitions of that hub.
     pub partitions: Vec<PartitionStatus>,
     /// The cluster's time, and what the answering node's knowledge of it rests on.
     pub time: String,
@@ -30,9 +38,9 @@ pub struct ClusterStatus {
     pub level: u8,
     /// The highest level that the answering node's release knows.
     pub newest_level: u8,
-    /// What is not as it should be; nothing when every node is there and every partition has all its copies.
+    /// Empty when every node is there and every partition of every hub has all its copies.
     pub problems: Vec<String>,
-    /// What an operator should know beside that.
+    /// Warnings that are no failure yet.
     pub notes: Vec<String>,
 }
 
@@ -58,6 +66,26 @@ pub struct NodeStatus {
     pub newest_level: Option<u8>,
     /// Why the hub cannot do without it at the moment; null when it may be stopped.
     pub needed: Option<String>,
+}
+
+/// One hub.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HubStatus {
+    /// Its number.
+    pub id: u16,
+    /// Its host name.
+    pub name: String,
+    /// Further names that clients may write.
+    pub aliases: Vec<String>,
+    /// The number of its partitions.
+    pub partitions: u16,
+    /// Wanted copies of each partition.
+    pub replication: u8,
+    /// The nodes that should hold some of them.
+    pub nodes: Vec<u64>,
+    /// Partitions with a leader.
+    pub led: u16,
 }
 
 /// One partition.
@@ -90,33 +118,79 @@ pub struct PartitionStatus {
     pub dated_ahead_seconds: Option<f64>,
 }
 
-// === impl Cluster ===
+// === impl ClusterStatus ===
 
-impl Cluster {
-    /// What this node knows of the cluster by itself; [`Cluster::survey`] asks the others.
+impl ClusterStatus {
+    /// Sets everything that follows from the leaders of the groups.
+    pub(crate) fn set_leaders(
+        &mut self,
+        meta: &MetaState,
+        shown: UnitId,
+        leader: impl Fn(GroupId) -> Option<u64>,
+    ) {
+        self.meta_leader = leader(META_GROUP);
+        let of = |unit, number| leader(partition_group(unit, PartitionId(number)));
+        for partition in &mut self.partitions {
+            partition.leader = of(shown, partition.id);
+        }
+        for hub in &mut self.hubs {
+            hub.led = (0..hub.partitions)
+                .filter_map(|number| of(UnitId(hub.id), number))
+                .count() as u16;
+        }
+        let leaders: Vec<u64> = meta.partition_groups().filter_map(leader).collect();
+        for node in &mut self.nodes {
+            node.leads = leaders.iter().filter(|leader| **leader == node.id).count();
+        }
+    }
+}
+
+// === impl HubStatus ===
+
+impl HubStatus {
+    fn of((id, unit): (&UnitId, &UnitRecord)) -> HubStatus {
+        let configuration = &unit.settings.configuration;
+        let nodes: BTreeSet<u64> = unit
+            .placement
+            .iter()
+            .flatten()
+            .map(|node| node.get())
+            .collect();
+        HubStatus {
+            id: id.0,
+            name: configuration.name.to_string(),
+            aliases: configuration
+                .aliases
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            partitions: unit.placement.len() as u16,
+            replication: unit.replication,
+            nodes: nodes.into_iter().collect(),
+            led: 0,
+        }
+    }
+}
+
+// === impl Hub ===
+
+impl Hub {
+    /// The cluster with this hub's partitions, as this node knows them; [`Hub::survey`] asks the other nodes.
     pub fn status(&self) -> ClusterStatus {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let unit = meta.units.get(&FIRST_UNIT);
-        let placement = unit.map_or(&[][..], |unit| unit.placement.as_slice());
-        let partitions: Vec<PartitionStatus> = placement
-            .iter()
-            .enumerate()
-            .map(|(number, replicas)| self.partition_status(number as u16, replicas))
-            .collect();
-        let clocks = self.clocks();
+        let own = meta.placements().filter(|(unit, ..)| *unit == self.id());
+        let partitions = own.map(|(_, id, replicas)| self.partition_status(id, replicas));
+        let clocks = self.cluster().clocks();
         let nodes = meta.nodes.iter().map(|(node, record)| NodeStatus {
             id: node.get(),
             address: record.address.clone(),
             incarnation: record.start.incarnation.0,
             reachable: *node == shared.me || shared.network.is_up(*node),
-            leads: partitions
-                .iter()
-                .filter(|p| p.leader == Some(node.get()))
-                .count(),
-            replicas: placement
-                .iter()
-                .filter(|replicas| replicas.contains(node))
+            leads: 0,
+            replicas: meta
+                .placements()
+                .filter(|(.., replicas)| replicas.contains(node))
                 .count(),
             clock_offset_seconds: clocks.offsets.get(node).map(|ms| *ms as f64 / 1000.0),
             newest_level: match *node == shared.me {
@@ -125,28 +199,30 @@ impl Cluster {
             },
             needed: None,
         });
-        ClusterStatus {
+        let mut status = ClusterStatus {
             name: shared.config.name.clone(),
             answered_by: shared.me.get(),
-            meta_leader: shared
-                .meta_group()
-                .and_then(|group| shared.live_leader(group))
-                .map(|n| n.get()),
+            meta_leader: None,
             nodes: nodes.collect(),
-            partitions,
-            time: self.clock().now().to_iso(),
+            hubs: meta.units.iter().map(HubStatus::of).collect(),
+            hub: self.label(),
+            partitions: partitions.collect(),
+            time: self.cluster().clock().now().to_iso(),
             clock: clocks.source,
             level: meta.level.0,
             newest_level: shared.config.newest_level.0,
             problems: Vec::new(),
             notes: Vec::new(),
-        }
+        };
+        let leader = |group| Some(shared.live_leader(&shared.group(group)?)?.get());
+        status.set_leaders(&meta, self.id(), leader);
+        status
     }
 
-    fn partition_status(&self, id: u16, replicas: &[roost_model::NodeId]) -> PartitionStatus {
-        let hosted = self.partition(roost_model::PartitionId(id));
+    fn partition_status(&self, id: PartitionId, replicas: &[NodeId]) -> PartitionStatus {
+        let hosted = self.partition(id);
         let mut status = PartitionStatus {
-            id,
+            id: id.get(),
             leader: None,
             replicas: replicas.iter().map(|node| node.get()).collect(),
             voters: Vec::new(),
@@ -162,7 +238,6 @@ impl Cluster {
             let group = &partition.inner.group;
             let metrics = group.raft.metrics();
             let metrics = metrics.borrow_watched();
-            status.leader = self.shared().live_leader(group).map(|node| node.get());
             status.term = Some(metrics.current_term);
             status.last_log_index = metrics.last_log_index;
             status.applied_index = metrics.last_applied.map(|at| at.index);
@@ -174,7 +249,8 @@ impl Cluster {
             });
             status.voters = metrics.membership_config.voter_ids().collect();
             let newest = partition.reader().bounds().last_enqueued_at;
-            status.dated_ahead_seconds = Some(newest.since(self.clock().now()).as_secs_f64());
+            status.dated_ahead_seconds =
+                Some(newest.since(self.cluster().clock().now()).as_secs_f64());
         }
         status
     }

@@ -12,8 +12,9 @@ use roost_model::{Incarnation, NodeId, codec};
 use crate::config::StorageConfig;
 use crate::ids::META_GROUP;
 use crate::meta;
-use crate::stagger;
+use crate::node_jitter;
 use crate::start::Start;
+use crate::storage_error::StorageError;
 
 const VERSION: u8 = 1;
 const NODE_ROW: &[u8] = b"node";
@@ -37,36 +38,6 @@ struct NodeRow {
     incarnation: Incarnation,
 }
 
-/// Why the data directory cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum StorageError {
-    /// The file system said no.
-    #[error("cannot use the data directory {dir}: {error}")]
-    Io { dir: PathBuf, error: io::Error },
-    /// A database did not open.
-    #[error(transparent)]
-    Engine(#[from] roost_engine::EngineError),
-    /// The directory belongs to another node.
-    #[error(
-        "the data directory {dir} belongs to node {found}, not to node {me}: correct node_id or storage.dir, or \
-         empty the folder if node {found} is gone for good"
-    )]
-    OtherNode {
-        dir: PathBuf,
-        found: NodeId,
-        me: NodeId,
-    },
-    /// The cluster uses what only a newer release knows.
-    #[error(
-        "the data directory {0} was written by a newer release, and its cluster has finished the upgrade: start the \
-         newer release"
-    )]
-    NewerRelease(PathBuf),
-    /// The node's row is not readable.
-    #[error("the data directory is damaged: {0}")]
-    Damaged(#[from] codec::CodecError),
-}
-
 // === impl Storage ===
 
 impl Storage {
@@ -78,7 +49,7 @@ impl Storage {
         // Replicas log the same: buffers of one size would be full, and go to the disks of a majority, together.
         let largest = LogOptions::default().write_buffer_bytes;
         let log = LogOptions {
-            write_buffer_bytes: largest - stagger::place(me, largest as u64 / 3) as usize,
+            write_buffer_bytes: largest - node_jitter::offset(me, largest as u64 / 3) as usize,
             ..LogOptions::default()
         };
         let open = |path: &Path| Ok((LogStore::open(path, log)?, ()));
@@ -101,6 +72,11 @@ impl Storage {
             ..StateOptions::default()
         };
         Storage::open_with(config, me, open, options)
+    }
+
+    /// The log database.
+    pub fn log(&self) -> &LogStore {
+        &self.log
     }
 
     /// The state database.

@@ -1,123 +1,98 @@
-//! What all nodes together know of the cluster, and whether it is whole.
+//! The cluster's status as the leaders of all groups report it, with its problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use roost_model::{NodeId, PartitionId};
+use roost_engine::GroupId;
+use roost_model::{NodeId, PartitionId, UnitId};
 
-use crate::cluster::{Cluster, FIRST_UNIT};
-use crate::ids::{META_GROUP, partition_group};
-use crate::removal::{Led, judge};
-use crate::status::{ClusterStatus, NodeStatus, PartitionStatus};
-use crate::time::amount;
+use crate::clock_sync::amount;
+use crate::hub::Hub;
+use crate::ids::partition_group;
+use crate::meta::MetaState;
+use crate::removal::{Led, check_dispensable};
+use crate::status::{ClusterStatus, NodeStatus};
 
 /// Seconds by which a clock may be off without a word.
 const CLOCK_TOLERATED: f64 = 1.0;
 /// Seconds by which an event may be dated ahead without a word.
 const DATE_TOLERATED: f64 = 10.0;
 
-/// Who leads which groups, each confirmed by its majority.
-struct Leaders(BTreeMap<u32, (NodeId, Led)>);
+// === impl Hub ===
 
-// === impl Cluster ===
-
-impl Cluster {
-    /// The cluster as the leaders of its groups know it, what is wrong with it, and which nodes it can do without.
-    /// Takes a second or two when nodes do not answer.
+impl Hub {
+    /// The cluster as the leaders of its groups know it, with this hub's partitions, the problems of all hubs, and
+    /// the nodes that it can do without. Takes a second or two when nodes do not answer.
     pub async fn survey(&self) -> ClusterStatus {
         let shared = self.shared();
         let meta = shared.meta_state();
         let reachable = |node: &NodeId| *node == shared.me || shared.network.is_up(*node);
         let there: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
-        let leaders = Leaders::of(shared.ask_leaders(&there).await);
-        // Looked at afterwards: an answer may have taken long.
-        let mut status = self.status();
-        leaders.correct(&mut status);
-        let partitions = status.partitions.len() as u16;
-        let led = leaders.0.into_iter().map(|(group, (_, led))| (group, led));
-        let led: BTreeMap<u32, Led> = led.collect();
-        for node in status.nodes.iter_mut().filter(|node| node.reachable) {
-            let judged = judge(NodeId(node.id), &there, partitions, &led);
-            node.needed = judged.err().map(|error| error.to_string());
+        let (mut leaders, mut led) = (BTreeMap::new(), BTreeMap::new());
+        for (node, groups) in shared.ask_leaders(&there).await {
+            leaders.extend(groups.iter().map(|led| (led.group, node.get())));
+            led.extend(groups.into_iter().map(|led| (led.group, led)));
         }
-        status.problems = problems(&status, &led);
+        // Read afterwards: an answer may have taken long.
+        let (meta, mut status) = (shared.meta_state(), self.status());
+        status.set_leaders(&meta, self.id(), |group| leaders.get(&group.0).copied());
+        for partition in &mut status.partitions {
+            let group = partition_group(self.id(), PartitionId(partition.id));
+            let voters = led.get(&group.0).map(all_voters).unwrap_or_default();
+            partition.copies = voters.into_iter().map(NodeId::get).collect();
+        }
+        for node in status.nodes.iter_mut().filter(|node| node.reachable) {
+            let checked = check_dispensable(NodeId(node.id), &there, &meta, &led);
+            node.needed = checked.err().map(|error| error.to_string());
+        }
+        status.problems = problems(&status, &meta, &led);
         status.notes = notes(&status);
         status
     }
 }
 
-// === impl Leaders ===
-
-impl Leaders {
-    fn of(answers: Vec<(NodeId, Vec<Led>)>) -> Leaders {
-        let led = answers
-            .into_iter()
-            .flat_map(|(node, led)| led.into_iter().map(move |led| (led.group, (node, led))));
-        Leaders(led.collect())
-    }
-
-    /// Puts what leaders say in the place of what the answering node believes.
-    fn correct(&self, status: &mut ClusterStatus) {
-        let leader = |group: u32| self.0.get(&group).map(|(node, _)| node.get());
-        status.meta_leader = leader(META_GROUP.0);
-        for partition in &mut status.partitions {
-            let group = group_of(partition);
-            partition.leader = leader(group);
-            if let Some((_, led)) = self.0.get(&group) {
-                let voters: BTreeSet<NodeId> = led.voters.iter().flatten().copied().collect();
-                partition.copies = voters.into_iter().map(NodeId::get).collect();
-            }
-        }
-        for node in &mut status.nodes {
-            let led = status.partitions.iter();
-            node.leads = led.filter(|p| p.leader == Some(node.id)).count();
-        }
-    }
+fn all_voters(led: &Led) -> BTreeSet<NodeId> {
+    led.voters.iter().flatten().copied().collect()
 }
 
-fn group_of(partition: &PartitionStatus) -> u32 {
-    partition_group(FIRST_UNIT, PartitionId(partition.id)).0
-}
-
-fn problems(status: &ClusterStatus, led: &BTreeMap<u32, Led>) -> Vec<String> {
+fn problems(status: &ClusterStatus, meta: &MetaState, led: &BTreeMap<u32, Led>) -> Vec<String> {
     let mut problems: Vec<String> = status.nodes.iter().filter_map(absence).collect();
     if status.meta_leader.is_none() {
         problems.push("the meta group has no leader: too many nodes are down".to_owned());
     }
-    let partitions = status.partitions.iter();
-    let leaderless: Vec<_> = partitions.filter(|p| p.leader.is_none()).collect();
-    if !leaderless.is_empty() {
-        problems.push(format!(
-            "no leader: {}",
-            list(leaderless.iter().map(|p| p.id))
-        ));
-    }
-    let partitions = status.partitions.iter().filter(|p| p.leader.is_some());
-    let moving = partitions.filter(|partition| {
-        let wanted: BTreeSet<u64> = partition.replicas.iter().copied().collect();
-        wanted != partition.copies.iter().copied().collect()
+    let of = |group: GroupId| led.get(&group.0);
+    let leaderless = list_partitions(meta, |group, _| of(group).is_none());
+    problems.extend(leaderless.map(|list| format!("no leader: {list}")));
+    let moving = list_partitions(meta, |group, wanted| {
+        of(group).is_some_and(|led| all_voters(led) != wanted.iter().copied().collect())
     });
-    let moving: Vec<_> = moving.map(|partition| partition.id).collect();
-    if !moving.is_empty() {
-        problems.push(format!(
-            "copies are on their way: {}",
-            list(moving.into_iter())
-        ));
-    }
+    problems.extend(moving.map(|list| format!("copies are on their way: {list}")));
     for node in status.nodes.iter().filter(|node| node.reachable) {
-        let lags = |partition: &&PartitionStatus| {
-            led.get(&group_of(partition)).is_some_and(|led| {
-                let id = NodeId(node.id);
-                led.voters.iter().any(|set| set.contains(&id)) && !led.reached.contains(&id)
-            })
-        };
-        let behind = status.partitions.iter().filter(lags);
-        let behind: Vec<u16> = behind.map(|partition| partition.id).collect();
-        if !behind.is_empty() {
-            let partitions = list(behind.into_iter());
-            problems.push(format!("node {} is behind: {partitions}", node.id));
-        }
+        let id = NodeId(node.id);
+        let lags = |led: &Led| all_voters(led).contains(&id) && !led.reached.contains(&id);
+        let behind = list_partitions(meta, |group, _| of(group).is_some_and(lags));
+        problems.extend(behind.map(|list| format!("node {id} is behind: {list}")));
     }
     problems
+}
+
+/// Names the partitions that meet a condition on their group and their wanted nodes, if any does.
+fn list_partitions(
+    meta: &MetaState,
+    condition: impl Fn(GroupId, &[NodeId]) -> bool,
+) -> Option<String> {
+    const HUBS_SHOWN: usize = 3;
+    let mut hubs: BTreeMap<UnitId, Vec<u16>> = BTreeMap::new();
+    for (unit, partition, wanted) in meta.placements() {
+        if condition(partition_group(unit, partition), wanted) {
+            hubs.entry(unit).or_default().push(partition.get());
+        }
+    }
+    let rest = (hubs.len() > HUBS_SHOWN).then(|| format!("{} hubs in all", hubs.len()));
+    let shown = hubs.into_iter().take(HUBS_SHOWN);
+    let shown =
+        shown.map(|(unit, partitions)| list(partitions.into_iter()) + &meta.hub_suffix(unit));
+    let parts: Vec<String> = shown.chain(rest).collect();
+    (!parts.is_empty()).then(|| parts.join("; "))
 }
 
 fn absence(node: &NodeStatus) -> Option<String> {
@@ -176,6 +151,9 @@ fn list(mut partitions: impl ExactSizeIterator<Item = u16>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::FIRST_UNIT;
+    use crate::meta::samples::with_hubs;
+    use crate::status::PartitionStatus;
     use crate::time::TimeSource;
 
     /// Three nodes and one partition, all of it as it should be.
@@ -209,6 +187,8 @@ mod tests {
             answered_by: 1,
             meta_leader: Some(1),
             nodes: [1, 2, 3].map(node).into(),
+            hubs: vec![],
+            hub: String::new(),
             partitions: vec![partition],
             time: String::new(),
             clock: TimeSource::Agreed,
@@ -232,7 +212,10 @@ mod tests {
     #[test]
     fn nothing_is_said_of_a_cluster_that_is_whole() {
         let none: [String; 0] = [];
-        assert_eq!(problems(&status(), &led(&[1, 2, 3])), none);
+        assert_eq!(
+            problems(&status(), &with_hubs(&[1]), &led(&[1, 2, 3])),
+            none
+        );
         assert_eq!(notes(&status()), none);
     }
 
@@ -248,15 +231,18 @@ mod tests {
             "the meta group has no leader: too many nodes are down",
             "no leader: partition 0",
         ];
-        assert_eq!(problems(&broken, &BTreeMap::new()), expected);
+        assert_eq!(
+            problems(&broken, &with_hubs(&[1]), &BTreeMap::new()),
+            expected
+        );
 
-        let mut moving = status();
-        moving.partitions[0].replicas = vec![1, 2, 4];
+        let mut moving = with_hubs(&[1]);
+        moving.units.get_mut(&FIRST_UNIT).unwrap().placement[0] = [1, 2, 4].map(NodeId).into();
         let expected = [
             "copies are on their way: partition 0",
             "node 3 is behind: partition 0",
         ];
-        assert_eq!(problems(&moving, &led(&[1, 2])), expected);
+        assert_eq!(problems(&status(), &moving, &led(&[1, 2])), expected);
     }
 
     #[test]
@@ -272,6 +258,14 @@ mod tests {
         );
         assert_eq!(notes[1], "partition 0 has events dated 1h ahead");
         assert!(notes[2].contains("roost cluster upgrade"), "{}", notes[2]);
+    }
+
+    #[test]
+    fn problems_of_several_hubs_name_the_hubs() {
+        let meta = with_hubs(&[1, 2, 1, 1, 1]);
+        let expected = "no leader: partitions 0, 1 of hub1.local; partition 0 of hub2.local; \
+                        partition 0 of hub3.local; 4 hubs in all";
+        assert_eq!(problems(&status(), &meta, &led(&[1, 2, 3])), [expected]);
     }
 
     #[test]

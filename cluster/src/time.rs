@@ -5,18 +5,11 @@
 //!
 //! ```text
 //!  every node, once a second: what do your clocks say? ─► offsets of their wall clocks to this machine's uptime
-//!                                                             │ the rule (`agreement`)
+//!                                                             │ the rule (`clock_sync/agreement.rs`)
 //!  entries, retention, expiry, tokens ◄─ ClusterClock::now ◄──┘ one offset: the cluster's time
 //! ```
 //!
 //! A node with a wrong clock goes on serving, by the right time, and is named in log, metrics and status.
-
-mod agreement;
-mod asking;
-mod complaints;
-mod dates;
-mod peer;
-mod reading;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,13 +24,10 @@ use tokio::sync::watch;
 
 use crate::clock::Clock;
 
-pub(crate) use asking::{answer, run};
-pub(crate) use complaints::amount;
-
 /// Stands for no offset: the time is that of the machine's own clock.
 const OWN: i64 = i64::MIN;
 
-/// What the time of a node rests on.
+/// The source of a node's time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TimeSource {
@@ -47,14 +37,14 @@ pub enum TimeSource {
     Own,
     /// A majority of the voters' clocks.
     Agreed,
-    /// What a majority said before it was out of reach, and the machine's uptime since.
+    /// The last agreed time before the majority was out of reach, and the machine's uptime since.
     Held,
 }
 
 /// A node's view of the cluster's clocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Clocks {
-    /// What its time rests on.
+    /// The source of its time.
     pub source: TimeSource,
     /// By how many milliseconds the wall clocks of nodes that were just heard are ahead of the cluster's time;
     /// negative for behind. Its own is among them.
@@ -65,13 +55,13 @@ pub struct Clocks {
 #[derive(Debug)]
 pub(crate) struct ClusterClock {
     /// The machine's own.
-    local: Arc<dyn Clock>,
+    pub(crate) local: Arc<dyn Clock>,
     /// The cluster's time less the machine's uptime, in milliseconds, or [`OWN`].
     offset: AtomicI64,
     /// The uptime, in milliseconds, before which nothing is dropped for its age.
     settled_at: AtomicU64,
-    source: watch::Sender<TimeSource>,
-    offsets: Mutex<BTreeMap<NodeId, i64>>,
+    pub(crate) source: watch::Sender<TimeSource>,
+    pub(crate) offsets: Mutex<BTreeMap<NodeId, i64>>,
 }
 
 // === impl ClusterClock ===
@@ -90,12 +80,12 @@ impl ClusterClock {
     /// Waits until the node knows the time.
     pub(crate) async fn known(&self) {
         let mut source = self.source.subscribe();
-        // Ends with the clock, and so with whoever waits.
+        // The sender lives as long as `self`.
         let _ = source.wait_for(|source| *source != TimeSource::None).await;
     }
 
     /// Whether events may be dropped for their age. Not for a while after the time has moved far, or began without
-    /// anybody who knew it: a majority may be wrong together, and an operator may notice in time.
+    /// a running node that knew it: a majority may be wrong together, and an operator may notice in time.
     pub(crate) fn is_settled(&self) -> bool {
         millis(self.local.uptime()) >= self.settled_at.load(Ordering::Relaxed)
     }
@@ -108,31 +98,31 @@ impl ClusterClock {
     }
 
     /// The rest of the time for which nothing is dropped for its age.
-    fn unsettled_for(&self) -> Duration {
+    pub(crate) fn unsettled_for(&self) -> Duration {
         let settled_at = self.settled_at.load(Ordering::Relaxed);
         Duration::from_millis(settled_at.saturating_sub(millis(self.local.uptime())))
     }
 
-    fn offset(&self) -> Option<i64> {
+    pub(crate) fn offset(&self) -> Option<i64> {
         Some(self.offset.load(Ordering::Relaxed)).filter(|offset| *offset != OWN)
     }
 
     /// The machine's wall clock less its uptime, in milliseconds.
-    fn own_offset(&self) -> i64 {
+    pub(crate) fn own_offset(&self) -> i64 {
         let (wall, uptime) = (self.local.now(), self.local.uptime());
         wall.as_millis() as i64 - millis(uptime) as i64
     }
 
-    fn set_offset(&self, offset: i64) {
+    pub(crate) fn set_offset(&self, offset: i64) {
         self.offset.store(offset, Ordering::Relaxed);
     }
 
-    fn settle_for(&self, rest: Duration) {
+    pub(crate) fn settle_for(&self, rest: Duration) {
         let at = millis(self.local.uptime()).saturating_add(millis(rest));
         self.settled_at.store(at, Ordering::Relaxed);
     }
 
-    fn set_source(&self, source: TimeSource) {
+    pub(crate) fn set_source(&self, source: TimeSource) {
         self.source
             .send_if_modified(|current| std::mem::replace(current, source) != source);
     }
@@ -154,6 +144,6 @@ impl Clock for ClusterClock {
     }
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

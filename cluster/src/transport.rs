@@ -1,4 +1,4 @@
-//! Byte streams between nodes whose ends know who the other end is.
+//! Mutually authenticated byte streams between nodes.
 //!
 //! Two implementations: [`tcp`] (mutual TLS, what nodes run on) and [`memory`] (pipes inside one
 //! process that can be cut and frozen, for tests and simulation).
@@ -36,12 +36,12 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// The next connection of a peer. Cancel-safe; one caller at a time gets each connection.
     fn accept(&self) -> BoxFuture<'_, Result<Incoming, TransportError>>;
 
-    /// As [`accept`](Self::accept), with the address of who connects, for log lines.
+    /// As [`accept`](Self::accept), with the dialer's address, for log lines.
     fn accept_from(&self) -> BoxFuture<'_, Result<(String, Incoming), TransportError>> {
         async move { Ok(("unknown".to_owned(), self.accept().await?)) }.boxed()
     }
 
-    /// What this node proves itself with; none where nodes have no certificates.
+    /// This node's own credentials; none where nodes have no certificates.
     fn certificate(&self) -> Option<CertificateDer<'static>> {
         None
     }
@@ -64,7 +64,7 @@ pub struct PeerStream {
     address: String,
 }
 
-/// What a peer proved when it connected.
+/// The identity that a peer proved when it connected.
 #[derive(Debug, Clone)]
 pub enum Credential {
     /// It holds the key of this end-entity certificate, which the cluster's CA signed.
@@ -87,7 +87,7 @@ pub enum TransportError {
     Certificate {
         /// The file.
         path: String,
-        /// What is wrong with it.
+        /// The reason.
         reason: String,
     },
     /// The transport was shut down.
@@ -113,7 +113,7 @@ impl PeerStream {
         }
     }
 
-    /// What the peer proved.
+    /// The peer's proven identity.
     pub fn credential(&self) -> &Credential {
         &self.credential
     }

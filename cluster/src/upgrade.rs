@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 
 use roost_model::{Level, NodeId};
 
-use crate::cluster::{Cluster, Shared};
 use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
 use crate::propose::MetaUnavailable;
+use crate::shared::{Cluster, Shared};
 
 /// Why the cluster stays at its level.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -20,7 +20,7 @@ pub enum UpgradeError {
     /// Nodes run an older release.
     #[error("{} an older release: upgrade {} first", name(.0, "runs", "run"), them(.0))]
     Older(BTreeSet<NodeId>),
-    /// What nodes run that cannot be reached is not known.
+    /// Nodes cannot be reached, so their release is not known.
     #[error(
         "{} be reached, so nobody can tell which release {}: bring {} back, or remove {}",
         name(.0, "cannot", "cannot"), if .0.len() == 1 { "it runs" } else { "they run" }, them(.0), them(.0)
@@ -60,7 +60,7 @@ impl Shared {
             true => Some(level),
             false => self.network.newest_level(node),
         };
-        let asked = ask(&meta, level, known)?;
+        let asked = require_level(&meta, level, known)?;
         match self.propose_meta(MetaCommand::Raise { level, asked }).await {
             Ok(MetaOutcome::Rejected(rejection)) => Err(UpgradeError::Rejected(rejection)),
             Ok(_) => {
@@ -72,9 +72,9 @@ impl Shared {
     }
 }
 
-/// The nodes of the roster, if all know the level. Who has never come is not waited for: with an older release it is
+/// The nodes of the roster, if all know the level. One that never started is not waited for: an older release is
 /// refused then.
-fn ask(
+fn require_level(
     meta: &MetaState,
     level: Level,
     known: impl Fn(NodeId) -> Option<Level>,
@@ -138,7 +138,7 @@ mod tests {
 
     fn asked(levels: [Option<u8>; 4]) -> Result<BTreeSet<NodeId>, String> {
         let known = |node: NodeId| levels[node.get() as usize - 1].map(Level);
-        ask(&meta(), Level(2), known).map_err(|error| error.to_string())
+        require_level(&meta(), Level(2), known).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -1,4 +1,7 @@
 # Alerts for Prometheus. What each one means, and what to do, stands in docs/metrics.md, "What to watch".
+#
+# Nodes of the first release set no label `hub`. While one of them runs, the cluster has a single hub, and the
+# branches with `hub=""` add up the series of all nodes.
 groups:
   - name: roost
     rules:
@@ -15,23 +18,25 @@ groups:
         annotations:
           summary: "{{ $value }} nodes cannot be reached; `roost cluster status` names them"
       - alert: RoostPartitionWithoutLeader
-        expr: sum(roost_partitions_led) < max(roost_partitions)
+        expr: >-
+          (sum by (hub) (roost_partitions_led) < max by (hub) (roost_partitions) unless on () roost_partitions{hub=""})
+          or sum(roost_partitions_led) < max(roost_partitions{hub=""})
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "a partition has no leader: its devices are not acknowledged"
+          summary: "a partition of {{ or $labels.hub `the hub` }} has no leader: its devices are not acknowledged"
       - alert: RoostCopiesBehind
-        expr: sum(roost_copies_behind) > 0
+        expr: sum by (hub) (roost_copies_behind) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} copies of partitions are behind: stop no node now"
+          summary: "{{ $value }} copies of partitions of {{ or $labels.hub `the hub` }} are behind: stop no node now"
       - alert: RoostClockWrong
         expr: abs(roost_clock_offset_seconds) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "the clock of {{ $labels.instance }} is {{ $value }} s off: look at its NTP"
+          summary: "the clock of node {{ $labels.peer }} is {{ $value }} s off, as {{ $labels.instance }} measures it: look at its NTP"
       - alert: RoostDiskFull
         expr: roost_storage_free_bytes < 5e9
         for: 5m
@@ -43,13 +48,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the server certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+      - alert: RoostHubCertificateEnds
+        expr: min by (hub) (roost_hub_certificate_not_after_seconds > 0) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "the certificate of {{ $labels.hub }} ends in {{ $value | humanizeDuration }}"
       - alert: RoostNodeCertificateEnds
         expr: roost_rpc_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
           summary: "the node certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
       - alert: RoostIdentitiesNearLimit
-        expr: sum(roost_identities) > 0.9 * max(roost_identities_allowed)
+        expr: >-
+          sum(roost_identities) > 0.9 * max(roost_identities_allowed{hub=""})
+          or sum by (hub) (roost_identities) > 0.9 * max by (hub) (roost_identities_allowed)
         labels: { severity: warning }
         annotations:
-          summary: "soon no device can be created: raise limits.max_identities"
+          summary: "soon no device can be created in {{ or $labels.hub `the hub` }}: raise limits.max_identities"

@@ -33,9 +33,6 @@ use clap::error::ContextValue;
 use clap::{Parser, Subcommand};
 use roost_model::duration::InvalidDuration;
 
-/// Where `roost dev` keeps its cluster, and where the other commands look for one.
-pub(crate) const DEFAULT_DATA: &str = "roost-data";
-
 const EXAMPLES: &str = "\
 Start here:
   roost dev                              three nodes on this machine, Ctrl-C stops them
@@ -97,7 +94,7 @@ impl Cli {
     /// Runs the command to its end.
     ///
     /// # Errors
-    /// What went wrong, in words for the user.
+    /// The command's failure, in words for the user.
     pub(crate) fn execute(self) -> anyhow::Result<()> {
         match self.command {
             Command::Config(args) => args.execute(),

@@ -90,7 +90,7 @@ impl NodeConfig {
         Ok(toml::to_string_pretty(self)?)
     }
 
-    /// What the hub is to be when it is created.
+    /// The configuration with which the first hub is created.
     pub(crate) fn hub_configuration(&self) -> HubConfiguration {
         HubConfiguration {
             name: self.hub.name.clone(),
@@ -101,7 +101,7 @@ impl NodeConfig {
         }
     }
 
-    /// What the first start of a cluster makes of it.
+    /// The first hub, as it is created when the cluster is formed.
     pub(crate) fn new_unit(&self, policies: Policies) -> NewUnit {
         NewUnit {
             partitions: self.hub.partitions,

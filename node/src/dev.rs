@@ -25,7 +25,7 @@ mod supervise;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::output::note;
 use crate::signals::Signals;
@@ -37,7 +37,13 @@ use supervise::Supervisor;
 pub(crate) use error::DevError;
 pub(crate) use manifest::Manifest;
 
-/// What the command line asks for; what it leaves open comes from the folder's earlier run.
+/// How long the certificates are valid; they are made anew at every start.
+const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 60);
+
+/// The default folder of `roost dev`, in which the other commands look for a cluster.
+pub(crate) const DEFAULT_DATA: &str = "roost-data";
+
+/// The options of the command line; missing ones come from the folder's earlier run.
 #[derive(Debug)]
 pub(crate) struct Options {
     pub(crate) directory: PathBuf,
@@ -67,7 +73,7 @@ pub(crate) async fn run(options: Options) -> Result<(), DevError> {
         ports::check_no_node_runs(&directory)?;
         settings::wipe(&directory)?;
     }
-    let settings = Settings::settle(
+    let settings = Settings::load_or_default(
         &directory,
         Wanted {
             nodes: options.nodes,

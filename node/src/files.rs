@@ -1,9 +1,10 @@
 //! Files that commands read and write.
 //!
-//! `-` is standard input or output. Text is read in whatever encoding it was saved. What is written is either
+//! `-` is standard input or output. Text is read in whatever encoding it was saved. A written file is either
 //! wholly there or not at all, and secrets can be read by their owner only; links are followed, and what is no
 //! file, such as a pipe or `/dev/stdout`, is written to as it is.
 
+mod part;
 mod secret;
 
 use std::fs::{self, File, OpenOptions};
@@ -17,15 +18,16 @@ use roost_model::text;
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
+pub(crate) use part::PartFile;
 pub(crate) use secret::secret;
 
 /// Links that lead to links, at most.
 const MAX_LINKS: usize = 40;
-/// For the program at a pipe's other end to start.
-const READER_COMES: Duration = Duration::from_secs(10);
-const LOOK_FOR_READER: Duration = Duration::from_millis(20);
+/// How long the reader of a named pipe may take to open it.
+const PIPE_READER_TIMEOUT: Duration = Duration::from_secs(10);
+const PIPE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Who may read a file.
+/// The permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
     /// Mode 0644: certificates, configuration.
@@ -43,7 +45,7 @@ pub(crate) struct FileError {
     reason: String,
 }
 
-/// Where a path leads to, for somebody who writes.
+/// The destination of a write to a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Target {
     /// A file that is there or is to be made. Behind links it is the last one's end.
@@ -149,7 +151,7 @@ pub(crate) fn target(path: &Path) -> io::Result<Target> {
     Err(io::Error::other("its links lead in a circle"))
 }
 
-/// Opens what is no file for writing.
+/// Opens standard output, a pipe or a device for writing.
 pub(crate) fn open_stream(path: &Path) -> io::Result<Box<dyn Write + Send>> {
     if is_standard(path) {
         return Ok(Box::new(io::stdout()));
@@ -163,7 +165,7 @@ pub(crate) fn open_stream(path: &Path) -> io::Result<Box<dyn Write + Send>> {
 
 /// Waits for a reader, but not for ever.
 fn open_pipe(path: &Path) -> io::Result<File> {
-    let deadline = Instant::now() + READER_COMES;
+    let deadline = Instant::now() + PIPE_READER_TIMEOUT;
     let mut options = OpenOptions::new();
     let at_once = OFlags::NONBLOCK.bits().cast_signed();
     options.write(true).custom_flags(at_once);
@@ -173,7 +175,7 @@ fn open_pipe(path: &Path) -> io::Result<File> {
                 if Instant::now() >= deadline {
                     return Err(io::Error::other("it is a pipe, and nobody reads from it"));
                 }
-                std::thread::sleep(LOOK_FOR_READER);
+                std::thread::sleep(PIPE_POLL_INTERVAL);
             }
             opened => {
                 let pipe = opened?;
@@ -217,7 +219,7 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Read + Send>, FileError> {
     }
 }
 
-/// What is in a file, as it is.
+/// The bytes of a file.
 pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
     let mut bytes = Vec::new();
     open(path)?

@@ -15,7 +15,7 @@ use crate::owner_socket;
 
 const FILE: &str = "roost.pid";
 
-/// What a node makes in its data folder before it takes part in anything.
+/// The entries that a node makes in its data folder before it joins a cluster.
 const FIRST_FOLDERS: [&str; 3] = ["log", "state", "staging"];
 const FIRST_FILES: [&str; 4] = ["mqtt.sock", "amqp.sock", owner_socket::FILE, FILE];
 

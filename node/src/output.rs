@@ -1,6 +1,6 @@
-//! What commands print: colours only where they help, and plain tables.
+//! The output of commands: colours only where they help, and plain tables.
 //!
-//! Whatever did not come from this program goes through [`one_line`], [`lines`], [`json`] or [`pretty_json`] on its way.
+//! Text that did not come from this program goes through [`one_line`], [`lines`], [`json`] or [`pretty_json`] on its way.
 //! [`Paint`] and [`Table`] see to that by themselves.
 
 use std::fmt::{self, Display};
@@ -25,7 +25,7 @@ macro_rules! say {
     ($($text:tt)*) => { $crate::output::write(format_args!("{}\n", format_args!($($text)*))) };
 }
 
-/// `print!` for a process that has more important things to do than to be heard: what cannot be
+/// `print!` for a process that must outlive its standard output: text that cannot be
 /// written is dropped.
 macro_rules! note {
     ($($text:tt)*) => {{
@@ -84,14 +84,14 @@ pub(crate) struct Painted<T> {
 }
 
 impl Paint {
-    /// For standard output.
+    /// The colours of standard output.
     pub(crate) fn stdout() -> Self {
         Self {
             enabled: colours_wanted() && io::stdout().is_terminal(),
         }
     }
 
-    /// For standard error.
+    /// The colours of standard error.
     pub(crate) fn stderr() -> Self {
         Self {
             enabled: colours_wanted() && io::stderr().is_terminal(),

@@ -13,11 +13,13 @@
 //! able to sign for nodes.
 
 mod authority;
+mod error;
 mod issued;
 mod key;
 mod revoked;
 
-pub(crate) use authority::{Authority, PkiError, self_signed};
+pub(crate) use authority::{Authority, self_signed};
+pub(crate) use error::PkiError;
 pub(crate) use issued::{IssuedFiles, ServerName};
 pub(crate) use key::KeyKind;
 pub(crate) use revoked::Revoked;

@@ -9,6 +9,7 @@
 
 mod admin;
 mod certificates;
+mod deleted_hubs;
 mod files;
 mod hub;
 mod metrics;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use roost_actors::{ActorSystem, Timings};
+use roost_actors::{Hubs, Timings};
 use roost_cluster::transport::tcp::TcpTransport;
 use roost_cluster::{Cluster, SystemClock};
 use roost_edge::Edge;
@@ -35,15 +36,15 @@ use crate::{owner_socket, telemetry};
 use certificates::Certificates;
 use probes::State;
 
-/// How long the listeners may take to hand over what they have read, after the last device's turn to leave.
-const LAST_WORDS: Duration = Duration::from_secs(5);
+/// How long the listeners may take to hand over what they have read, after the last session is drained.
+const DRAIN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long the cluster layer may take to give its leaderships away and to flush.
 const HAND_OVER: Duration = Duration::from_secs(8);
 
 /// How long a node takes at most from the signal to its end, unless `sessions.drain` says otherwise.
 pub(crate) const LONGEST_STOP: Duration = Timings::DRAIN
-    .saturating_add(LAST_WORDS)
+    .saturating_add(DRAIN_GRACE)
     .saturating_add(HAND_OVER);
 
 /// The listeners of a node; each resolves when it has ended.
@@ -56,7 +57,7 @@ struct Listeners {
 /// Runs a node until it is told to stop.
 ///
 /// # Errors
-/// What keeps it from starting, or made it end.
+/// The node cannot start, or the cluster layer or a listener has failed.
 pub(crate) async fn run(config: NodeConfig) -> anyhow::Result<()> {
     let mut signals = Signals::listen()
         .context("cannot listen for signals")?
@@ -76,7 +77,7 @@ pub(crate) async fn run(config: NodeConfig) -> anyhow::Result<()> {
 
     let cluster = start_cluster(&config).await?;
     state.started(cluster.clone());
-    hub::compare(&cluster, config.hub_configuration());
+    hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
     let mut failed = cluster.failed();
     let listeners = match listen(&config, &cluster, &shutdown) {
         Ok(listeners) => listeners,
@@ -110,7 +111,7 @@ pub(crate) async fn run(config: NodeConfig) -> anyhow::Result<()> {
     // the sooner its devices are at another one.
     if outcome.is_ok()
         && !ended.is_finished()
-        && tokio::time::timeout(config.sessions.drain + LAST_WORDS, &mut ended)
+        && tokio::time::timeout(config.sessions.drain + DRAIN_GRACE, &mut ended)
             .await
             .is_err()
     {
@@ -159,9 +160,12 @@ fn listen(
     let tls = config.tls.load()?;
     let certificates = Certificates::new(cluster.clone(), tls.clone());
     tokio::spawn(certificates.clone().follow(shutdown.child_token()));
+    tokio::spawn(certificates::measure_hub_certificates(cluster.clone()));
     owner_socket::serve(&config.storage.dir, cluster, shutdown.child_token());
-    let system = ActorSystem::start(cluster.clone(), config.sessions.clone());
-    let edge = Edge::new(&system, config.hub.name.clone()).behind(config.proxy.clone());
+    let hubs = Hubs::start(cluster.clone(), config.sessions.clone());
+    let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
+        .behind(config.proxy.clone())
+        .presenting(tls.clone());
     let mqtt = roost_mqtt::serve(
         config.mqtt.clone(),
         Arc::clone(tls.config()),
@@ -172,7 +176,7 @@ fn listen(
         config.amqp.clone(),
         Arc::clone(tls.config()),
         edge.clone(),
-        system.hub(),
+        hubs.first().hub(),
         shutdown.child_token(),
     )?;
     let sockets = [
@@ -189,7 +193,7 @@ fn listen(
         });
     let state = HttpState {
         edge,
-        hub: system.hub(),
+        hub: hubs.first().hub(),
         admin: Arc::new(admin::NodeAdmin::new(cluster.clone(), certificates)),
         tunnels,
     };

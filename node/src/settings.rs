@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use roost_model::{HubConfiguration, HubName};
 use serde_json::Value;
 
-/// What each setting is, under its name: `events`, `limits.max_twin_depth`.
+/// The value of each setting, under its name: `events`, `limits.max_twin_depth`.
 pub(crate) type Settings = BTreeMap<String, Value>;
 
 /// The settings in the JSON form of a configuration.
@@ -27,8 +27,8 @@ pub(crate) fn defaults(name: HubName) -> Settings {
     of(&HubConfiguration::new(name))
 }
 
-/// What `file` says on purpose about a hub that is something else.
-pub(crate) fn unheeded(file: &HubConfiguration, hub: &HubConfiguration) -> Vec<String> {
+/// The settings whose value in `file` is neither the default nor the hub's.
+pub(crate) fn ignored(file: &HubConfiguration, hub: &HubConfiguration) -> Vec<String> {
     let (now, usual) = (of(hub), defaults(hub.name.clone()));
     let said = of(file).into_iter();
     said.filter(|(name, value)| now.get(name) != Some(value) && usual.get(name) != Some(value))
@@ -50,7 +50,7 @@ mod tests {
         let mut hub = HubConfiguration::new(HubName::parse("hub.local").unwrap());
         let mut file = hub.clone();
         hub.limits.max_twin_depth = 12;
-        assert_eq!(unheeded(&file, &hub), [""; 0], "it says nothing of depth");
+        assert_eq!(ignored(&file, &hub), [""; 0], "it says nothing of depth");
         file.limits.max_twin_depth = 11;
         file.limits.max_policies = 20;
         file.retention.age *= 2;
@@ -61,7 +61,7 @@ mod tests {
             "name",
             "retention.age",
         ];
-        assert_eq!(unheeded(&file, &hub), told);
-        assert_eq!(unheeded(&hub, &hub), [""; 0]);
+        assert_eq!(ignored(&file, &hub), told);
+        assert_eq!(ignored(&hub, &hub), [""; 0]);
     }
 }

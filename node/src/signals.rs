@@ -1,4 +1,4 @@
-//! What ends a node or a development cluster: signals, and the end of standard input if asked for.
+//! The events that end a node or a development cluster: signals, and the end of standard input if asked for.
 
 use std::io;
 
@@ -35,7 +35,7 @@ impl Signals {
         self
     }
 
-    /// Lets the end of standard input count as well: whoever holds the other end may be killed,
+    /// Lets the end of standard input count as well: the process at the other end may be killed,
     /// and what it started ends with it.
     pub(crate) fn until_stdin_closes(self) -> Self {
         let ended = self.input_ended.clone();

@@ -37,7 +37,7 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// Devices that may be connecting at the same moment.
 const CONNECTING_AT_ONCE: usize = 64;
 
-/// What to simulate.
+/// The parameters of a simulation.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
     pub(crate) devices: u32,
@@ -96,7 +96,7 @@ struct Place {
     name: ServerName<'static>,
 }
 
-/// What all devices of a simulation share.
+/// The state that all devices of a simulation share.
 #[derive(Debug)]
 struct Shared {
     plan: Plan,
@@ -136,7 +136,7 @@ pub(crate) async fn run(target: &Target, plan: Plan) -> Result<Summary, Simulati
         let device = SimulatedDevice::new(Arc::clone(&shared), id, key, number);
         devices.spawn(device.run());
     }
-    let outcome = conduct(&shared, &mut devices).await;
+    let outcome = run_until_drained(&shared, &mut devices).await;
     let took = started.elapsed();
     if shared.plan.cleanup {
         registry::clean_up(&service, ids).await?;
@@ -147,7 +147,7 @@ pub(crate) async fn run(target: &Target, plan: Plan) -> Result<Summary, Simulati
 
 /// Lets the devices run for the planned time, or until Ctrl-C, then waits for the last
 /// acknowledgements.
-async fn conduct(
+async fn run_until_drained(
     shared: &Shared,
     devices: &mut JoinSet<Result<(), SimulationError>>,
 ) -> Result<(), SimulationError> {
@@ -170,7 +170,7 @@ async fn conduct(
         // A second Ctrl-C.
         _ = tokio::signal::ctrl_c() => {}
     }
-    // What is in flight stays unknown.
+    // The outcome of messages in flight stays unknown.
     devices.shutdown().await;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What a node says about itself: log lines through `tracing`, numbers through `metrics`.
+//! A node's observability: log lines through `tracing`, numbers through `metrics`.
 
 use std::fmt::Debug;
 use std::io::{self, IsTerminal};

@@ -4,8 +4,9 @@ use roost_cluster::{AccessCommand, blocking};
 use roost_model::x509::{certificate_from, certificates_from, crl_from};
 use roost_model::{CertificateAuthority, ErrorCode, Precondition, RevocationList, Timestamp};
 
-use super::{HubClient, HubError};
-use crate::random;
+use super::HubClient;
+use crate::node::random;
+use crate::wire::error::HubError;
 
 impl HubClient {
     /// All authorities, by name.
@@ -30,9 +31,9 @@ impl HubClient {
         })
     }
 
-    /// Registers an authority with the certificate that `upload` is, PEM or DER. It counts for nothing
-    /// until possession of its key is proven. Another certificate in the place of one ends the sessions
-    /// that rest on the old one.
+    /// Registers an authority with the certificate in `upload`, PEM or DER. It is not trusted until
+    /// possession of its key is proven. Replacing the certificate ends the sessions that rely on
+    /// the old one.
     ///
     /// # Errors
     /// 400004 for what is not the certificate of an authority, one out of date, the cluster's own, a name that is

@@ -1,11 +1,12 @@
 //! The hub's configuration.
 
-use roost_cluster::{FIRST_UNIT, MetaCommand};
+use roost_cluster::MetaCommand;
 use roost_model::{ETag, ErrorCode, HubConfiguration, Precondition};
 use serde_json::{Map, Value};
 
-use super::{HubClient, HubError};
-use crate::uphold::CATCH_UP;
+use super::HubClient;
+use crate::node::revocation::CATCH_UP;
+use crate::wire::error::HubError;
 
 impl HubClient {
     /// The configuration and its version.
@@ -13,12 +14,15 @@ impl HubClient {
     /// # Errors
     /// 503001 before the cluster is formed.
     pub fn configuration(&self) -> Result<(HubConfiguration, ETag), HubError> {
-        let settings = self.context.settings().ok_or_else(HubError::starting)?;
+        let settings = self
+            .context
+            .settings()
+            .ok_or_else(|| self.context.absent())?;
         Ok((settings.configuration.clone(), settings.etag))
     }
 
-    /// Changes what `changes` names, see [`HubConfiguration::changed`], and gives the configuration as it is
-    /// then. In force at every node that can be reached when this returns.
+    /// Changes the settings in `changes` (see [`HubConfiguration::changed`]) and returns the new
+    /// configuration. It is in force at every reachable node when this returns.
     ///
     /// # Errors
     /// 400004 for what is no setting or cannot be so, 412001 when the precondition fails. 503001 when the
@@ -39,7 +43,7 @@ impl HubClient {
                 .changed(changes)
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
             let command = MetaCommand::Configure {
-                unit: FIRST_UNIT,
+                unit: self.context.hub.id(),
                 configuration: Box::new(configuration),
                 read,
             };
@@ -48,9 +52,9 @@ impl HubClient {
                     tracing::info!(?changes, "the hub is configured anew");
                     return self.configuration();
                 }
-                // Somebody else was faster. This change is made to what they have made.
+                // A concurrent change came first: retry on top of it.
                 Err(error) if error.code() == ErrorCode::PreconditionFailed => {
-                    self.after(read).await?;
+                    self.await_other_version(read).await?;
                 }
                 Err(error) => return Err(error),
             }
@@ -58,10 +62,10 @@ impl HubClient {
     }
 
     /// Waits for a configuration of another version.
-    async fn after(&self, version: ETag) -> Result<(), HubError> {
+    async fn await_other_version(&self, version: ETag) -> Result<(), HubError> {
         let mut meta = self.context.meta.clone();
         let changed = meta.wait_for(|meta| {
-            let hub = meta.units.get(&FIRST_UNIT);
+            let hub = meta.units.get(&self.context.hub.id());
             hub.is_some_and(|hub| hub.settings.etag != version)
         });
         match tokio::time::timeout(CATCH_UP, changed).await {

@@ -1,11 +1,12 @@
-//! What an IoT Edge device may do to the registry by itself.
+//! The registry rights of an IoT Edge device itself.
 
 use roost_model::{AuthScope, DeviceId, ErrorCode, Identity};
 
-use super::{HubClient, HubError, unexpected};
-use crate::credential::Credential;
-use crate::device_client::answer_to;
-use crate::wire::{Answer, Request};
+use super::HubClient;
+use crate::node::auth::stranger::conceal_identity;
+use crate::wire::credential::Credential;
+use crate::wire::error::HubError;
+use crate::wire::session::ProveCredential;
 
 impl HubClient {
     /// Whether an IoT Edge device may manage its modules: it shows its own credential, as when it connects. It may
@@ -20,17 +21,14 @@ impl HubClient {
         credential: Credential,
     ) -> Result<(), HubError> {
         let identity = Identity::device(device.clone());
-        let request = Request::Prove {
+        let request = ProveCredential {
             identity: identity.clone(),
             credential: credential.clone(),
             session: None,
         };
         let answer = self.ask(self.home(&identity)?, request).await;
-        let refused = |error| answer_to(&self.context, &identity, &credential, error);
-        let proved = match answer.map_err(refused)? {
-            Answer::Proved(proved) => proved,
-            _ => return Err(unexpected()),
-        };
+        let refused = |error| conceal_identity(&self.context, &identity, &credential, error);
+        let proved = answer.map_err(refused)?;
         if proved.auth.scope != AuthScope::Device {
             let reason =
                 "a device manages its modules with its own credential, not with a policy's";

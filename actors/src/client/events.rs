@@ -1,16 +1,42 @@
 //! The event stream.
 
+mod replicas;
+
 use std::time::Duration;
 
-use roost_model::{PartitionId, SequenceNumber};
+use roost_model::{ErrorCode, PartitionId, Record, SequenceNumber, Timestamp};
 use tokio::time::Instant;
 
-use super::{
-    Checkpoint, DEADLINE, EventPage, HubClient, HubError, PartitionInfo, ReadFrom, StoredEvent,
-    unexpected,
+use super::{DEADLINE, HubClient};
+use crate::node::events::ReplicaPage;
+use crate::wire::error::HubError;
+use crate::wire::events::{
+    Checkpoint, EventRange, PartitionInfo, ReadCheckpoint, ReadFrom, ReadPartitionInfo,
+    WriteCheckpoint,
 };
-use crate::reading::{self, EventsRequest, ReplicaPage};
-use crate::wire::{Answer, Request};
+use replicas::read_any_replica;
+
+/// Events read from one partition, in order.
+#[derive(Debug, Clone, Default)]
+pub struct EventPage {
+    /// The events.
+    pub events: Vec<StoredEvent>,
+    /// Where to read on.
+    pub next: SequenceNumber,
+    /// The bounds of the partition as the replica knew them that the page was read at.
+    pub info: PartitionInfo,
+}
+
+/// One stored event.
+#[derive(Debug, Clone)]
+pub struct StoredEvent {
+    /// Its place in the partition.
+    pub sequence: SequenceNumber,
+    /// When it was stored.
+    pub enqueued_at: Timestamp,
+    /// The event and its sender.
+    pub record: Record,
+}
 
 impl HubClient {
     /// The bounds of a partition.
@@ -18,11 +44,8 @@ impl HubClient {
     /// # Errors
     /// 503003 when there is no such partition.
     pub async fn partition_info(&self, partition: PartitionId) -> Result<PartitionInfo, HubError> {
-        self.check(partition)?;
-        match self.ask(partition, Request::PartitionInfo).await? {
-            Answer::PartitionInfo(info) => Ok(info),
-            _ => Err(unexpected()),
-        }
+        self.check_partition(partition)?;
+        self.ask(partition, ReadPartitionInfo).await
     }
 
     /// Reads events in order, all that were acknowledged before the call included, at whatever node.
@@ -53,7 +76,7 @@ impl HubClient {
             Ok(place) => ReadFrom::Sequence(place),
             Err(_) => from,
         };
-        self.page(partition, from, end, max_events, wait).await
+        self.read_page(partition, from, end, max_events, wait).await
     }
 
     /// Where a new reader begins that goes on with [`HubClient::follow_events`]: [`ReadFrom::Latest`] becomes the
@@ -75,9 +98,10 @@ impl HubClient {
         })
     }
 
-    /// Reads on in a stream: as [`HubClient::read_events`], but what the page has is what a replica
-    /// has got at the moment. Asks no leader, unless for the places `Latest` and `EnqueuedAfter`.
-    /// A place behind the end is waited for: [`HubClient::resolve_start`] tells whether there is one.
+    /// Continues reading a stream: as [`HubClient::read_events`], but without a read barrier, so
+    /// the page has only the events that a replica has applied. The leader is asked only for
+    /// `Latest` and `EnqueuedAfter`. A position past the end is waited for;
+    /// [`HubClient::resolve_start`] checks that it exists.
     ///
     /// # Errors
     /// 503003 when there is no such partition.
@@ -91,12 +115,13 @@ impl HubClient {
         if matches!(from, ReadFrom::Latest | ReadFrom::EnqueuedAfter(_)) {
             return self.read_events(partition, from, max_events, wait).await;
         }
-        self.check(partition)?;
+        self.check_partition(partition)?;
         let applied = SequenceNumber(0);
-        self.page(partition, from, applied, max_events, wait).await
+        self.read_page(partition, from, applied, max_events, wait)
+            .await
     }
 
-    async fn page(
+    async fn read_page(
         &self,
         partition: PartitionId,
         from: ReadFrom,
@@ -104,7 +129,7 @@ impl HubClient {
         max_events: usize,
         wait: Duration,
     ) -> Result<EventPage, HubError> {
-        let request = EventsRequest {
+        let request = EventRange {
             from,
             max_events: max_events as u32,
             wait_ms: wait.as_millis() as u32,
@@ -112,7 +137,7 @@ impl HubClient {
             lenient: false,
         };
         let give_up = Instant::now() + DEADLINE + wait;
-        let read = reading::read(&self.context, partition, request, give_up).await?;
+        let read = read_any_replica(&self.context, partition, request, give_up).await?;
         unpack(read, max_events)
     }
 
@@ -125,14 +150,9 @@ impl HubClient {
         group: &str,
         partition: PartitionId,
     ) -> Result<Option<Checkpoint>, HubError> {
-        self.check(partition)?;
-        match self
-            .ask(partition, Request::Checkpoint(group.to_owned()))
-            .await?
-        {
-            Answer::Checkpoint(checkpoint) => Ok(checkpoint),
-            _ => Err(unexpected()),
-        }
+        self.check_partition(partition)?;
+        let group = group.to_owned();
+        self.ask(partition, ReadCheckpoint { group }).await
     }
 
     /// Stores how far a consumer group has read a partition; durable when it returns.
@@ -145,24 +165,18 @@ impl HubClient {
         partition: PartitionId,
         sequence: SequenceNumber,
     ) -> Result<Checkpoint, HubError> {
-        self.check(partition)?;
-        match self
-            .ask(
-                partition,
-                Request::SetCheckpoint(group.to_owned(), sequence),
-            )
-            .await?
-        {
-            Answer::Checkpoint(Some(checkpoint)) => Ok(checkpoint),
-            _ => Err(unexpected()),
-        }
+        self.check_partition(partition)?;
+        let group = group.to_owned();
+        self.ask(partition, WriteCheckpoint { group, sequence })
+            .await
     }
 
-    pub(crate) fn check(&self, partition: PartitionId) -> Result<(), HubError> {
+    pub(crate) fn check_partition(&self, partition: PartitionId) -> Result<(), HubError> {
         if partition.get() < self.partition_count() {
             return Ok(());
         }
-        let code = roost_model::ErrorCode::PartitionNotFound;
+        self.context.check_not_deleted()?;
+        let code = ErrorCode::PartitionNotFound;
         Err(HubError::new(
             code,
             format!("there is no partition {partition}"),
@@ -170,7 +184,7 @@ impl HubClient {
     }
 }
 
-/// The events of the batches, at most so many.
+/// Decodes at most `max_events` events of the batches.
 fn unpack(read: ReplicaPage, max_events: usize) -> Result<EventPage, HubError> {
     let mut page = EventPage {
         events: Vec::new(),
@@ -182,7 +196,7 @@ fn unpack(read: ReplicaPage, max_events: usize) -> Result<EventPage, HubError> {
         for item in batch.iter() {
             let (sequence, record) = item.map_err(|error| {
                 let reason = format!("a stored batch: {error}");
-                HubError::new(roost_model::ErrorCode::ServerError, reason)
+                HubError::new(ErrorCode::ServerError, reason)
             })?;
             if page.events.len() == max_events {
                 page.next = sequence;

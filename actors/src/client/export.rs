@@ -6,11 +6,14 @@ use std::time::Duration;
 use roost_model::{ErrorCode, Identity, IdentityRecord, PartitionId, Twin, codec};
 use tokio::time::Instant;
 
-use super::{HubClient, HubError};
-use crate::registry::{ExportPages, ExportRow, open_export};
+use super::HubClient;
+use crate::node::export::{ExportPages, open_export};
+use crate::wire::error::HubError;
+use crate::wire::export::ExportRow;
+use crate::wire::twin::decode_twin;
 
 /// How long it waits for the leader of a partition.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY: Duration = Duration::from_millis(50);
 
 /// An identity with everything that belongs to it.
@@ -22,8 +25,8 @@ pub struct ExportedIdentity {
     pub twin: Twin,
 }
 
-/// Reads the registry. A partition is read as it was at one moment, as long as its leader stays; when
-/// that changes, what is left of it is read as it is then.
+/// Reads the registry. Each partition is read from one snapshot; after a change of leader, its rest
+/// is read from a new one.
 #[derive(Debug)]
 pub struct Exporter {
     hub: HubClient,
@@ -41,7 +44,7 @@ impl HubClient {
     pub fn exporter(&self) -> Result<Exporter, HubError> {
         let left: VecDeque<_> = self.all_partitions().collect();
         if left.is_empty() {
-            return Err(HubError::starting());
+            return Err(self.context.absent());
         }
         Ok(Exporter {
             hub: self.clone(),
@@ -62,6 +65,7 @@ impl Exporter {
     pub async fn next(&mut self) -> Result<Option<Vec<ExportedIdentity>>, HubError> {
         let mut give_up = None;
         while let Some(partition) = self.left.front().copied() {
+            self.hub.context.check_not_deleted()?;
             if self.pages.is_none() {
                 self.pages = open_export(&self.hub.context, partition, self.last.as_ref()).await;
             }
@@ -71,7 +75,7 @@ impl Exporter {
             };
             let Some(page) = page else {
                 self.pages = None;
-                let give_up = *give_up.get_or_insert_with(|| Instant::now() + PATIENCE);
+                let give_up = *give_up.get_or_insert_with(|| Instant::now() + TIMEOUT);
                 if Instant::now() >= give_up {
                     return Err(no_leader(partition));
                 }
@@ -99,11 +103,10 @@ fn exported(row: ExportRow) -> Result<ExportedIdentity, HubError> {
     let damaged =
         |error: codec::CodecError| HubError::new(ErrorCode::ServerError, error.to_string());
     let record = IdentityRecord::read(&row.record).map_err(damaged)?;
-    let twin = row.twin.map(|bytes| Twin::new(bytes.into())).transpose();
-    let twin = twin.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))?;
+
     Ok(ExportedIdentity {
         record,
-        twin: twin.unwrap_or_default(),
+        twin: decode_twin(row.twin)?,
     })
 }
 

@@ -1,11 +1,12 @@
 //! Consumer groups: which there are is a setting of the hub, how far each has read is not.
 
 use futures::future::try_join_all;
-use roost_cluster::{FIRST_UNIT, MetaCommand};
+use roost_cluster::MetaCommand;
 use roost_model::limits;
 
-use super::{HubClient, HubError};
-use crate::wire::Request;
+use super::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::events::RemoveCheckpoint;
 
 impl HubClient {
     /// All consumer groups, `$Default` first.
@@ -33,7 +34,7 @@ impl HubClient {
     /// 400004 when it exists or the hub has as many as it may.
     pub async fn create_consumer_group(&self, name: &str) -> Result<(), HubError> {
         let command = MetaCommand::CreateConsumerGroup {
-            unit: FIRST_UNIT,
+            unit: self.context.hub.id(),
             name: name.to_owned(),
             limit: self.context.limits().max_consumer_groups,
         };
@@ -48,25 +49,30 @@ impl HubClient {
         // As long as there is a group, its deletion can be asked for again.
         self.delete_checkpoints(name).await?;
         let command = MetaCommand::DeleteConsumerGroup {
-            unit: FIRST_UNIT,
+            unit: self.context.hub.id(),
             name: name.to_owned(),
         };
         self.change(command).await?;
-        // Of readers that had not heard of it.
+        // Readers may have written checkpoints before they learned of the deletion.
         self.delete_checkpoints(name).await
     }
 
     async fn delete_checkpoints(&self, group: &str) -> Result<(), HubError> {
-        let deleted = self
-            .all_partitions()
-            .map(|partition| self.ask(partition, Request::DeleteCheckpoint(group.to_owned())));
+        let deleted = self.all_partitions().map(|partition| {
+            self.ask(
+                partition,
+                RemoveCheckpoint {
+                    group: group.to_owned(),
+                },
+            )
+        });
         try_join_all(deleted).await.map(drop)
     }
 
     /// Makes a change. Returns when every node that can be reached knows of it: a reader may go to any.
     async fn change(&self, command: MetaCommand) -> Result<(), HubError> {
         let revision = self.propose(command).await?;
-        self.spread(revision).await;
+        self.await_revision_everywhere(revision).await;
         Ok(())
     }
 }

@@ -7,7 +7,7 @@
 //!                              progress, failures
 //! ```
 //!
-//! What is in memory is bounded: a lane holds a few groups, and `push` waits when one is full.
+//! Memory is bounded: a lane holds a few groups, and `push` waits when one is full.
 
 mod lane;
 mod progress;
@@ -15,13 +15,16 @@ mod progress;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use roost_model::Identity;
+use roost_model::{Identity, partition_of};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
-use super::{BulkOperation, HubClient, HubError};
-pub use progress::ImportProgress;
+use super::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::registry::BulkOperation;
 use progress::Tracker;
+
+pub use progress::ImportProgress;
 
 /// Operations that make a group...
 const GROUP_OPERATIONS: usize = 256;
@@ -29,13 +32,13 @@ const GROUP_OPERATIONS: usize = 256;
 const GROUP_BYTES: usize = 128 << 10;
 /// Groups that wait in a lane behind the one under way.
 const LANE_GROUPS: usize = 1;
-/// Groups under way over all lanes. Lanes fill at the same moment, and other clients wait behind what is applied.
+/// Groups in flight over all lanes. Lanes fill at the same moment, and other clients wait while the
+/// groups are applied.
 const GROUPS_IN_FLIGHT: usize = 4;
 
 /// Takes operations in and runs them.
 #[derive(Debug)]
 pub struct Importer {
-    hub: HubClient,
     lanes: Vec<Lane>,
     tracker: Arc<Tracker>,
 }
@@ -45,9 +48,9 @@ pub struct Importer {
 pub struct ImportFailure {
     /// Its number, as it was pushed.
     pub line: u64,
-    /// Whose it was.
+    /// The identity in the line.
     pub identity: Identity,
-    /// Why.
+    /// The cause.
     pub error: HubError,
 }
 
@@ -97,13 +100,9 @@ impl HubClient {
             })
             .collect();
         if lanes.is_empty() {
-            return Err(HubError::starting());
+            return Err(self.context.absent());
         }
-        Ok(Importer {
-            hub: self.clone(),
-            lanes,
-            tracker,
-        })
+        Ok(Importer { lanes, tracker })
     }
 }
 
@@ -114,14 +113,9 @@ impl Importer {
     /// about how much memory it takes. Operations on one device and its modules run in this order.
     pub async fn push(&mut self, line: u64, operation: BulkOperation, bytes: usize) {
         let identity: &Identity = operation.identity();
-        let home = match self.hub.home(identity) {
-            Ok(home) => usize::from(home.get()),
-            // The number of partitions never changes once there are any.
-            Err(_) => return,
-        };
-        let Some(lane) = self.lanes.get_mut(home) else {
-            return;
-        };
+        // By the lanes, not by the hub: the lane of a deleted hub still reports each line as failed.
+        let home = usize::from(partition_of(&identity.device, self.lanes.len() as u16).get());
+        let lane = &mut self.lanes[home];
         self.tracker.taken(home, line);
         lane.group.lines.push(line);
         lane.group.operations.push(operation);
@@ -146,7 +140,7 @@ impl Importer {
         self.tracker.progress()
     }
 
-    /// Sends what is left, and waits until everything is done.
+    /// Sends the buffered operations, and waits until all are done.
     pub async fn finish(mut self) -> ImportProgress {
         join_all(self.lanes.iter_mut().map(Lane::send)).await;
         let tasks = self.lanes.drain(..).map(|lane| lane.task);

@@ -5,15 +5,16 @@ use roost_model::{
     ErrorCode, KeySlot, Permissions, Precondition, SharedAccessPolicy, SymmetricKey,
 };
 
-use super::{HubClient, HubError};
-use crate::random;
+use super::HubClient;
+use crate::node::random;
+use crate::wire::error::HubError;
 
-/// What a policy is to be.
+/// The wanted state of a policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolicyDraft {
     /// Its name.
     pub name: String,
-    /// What tokens signed with its keys may do.
+    /// The permissions of tokens that are signed with its keys.
     pub permissions: Permissions,
     /// None: the one that it has, or a new one.
     pub primary: Option<SymmetricKey>,
@@ -35,7 +36,7 @@ impl HubClient {
         self.context.settings()?.policies.get(name).cloned()
     }
 
-    /// Creates or changes a policy. Sessions that lose their ground are cut when this returns.
+    /// Creates or changes a policy. Sessions that it no longer grants are closed when this returns.
     ///
     /// # Errors
     /// 400004 for a name that is none, no permissions, or more policies than there may be; 400003 when
@@ -46,7 +47,7 @@ impl HubClient {
         precondition: Precondition,
     ) -> Result<SharedAccessPolicy, HubError> {
         let before = self.policy(&draft.name);
-        // What was kept must be what was read, else a key that somebody has just replaced comes back.
+        // Compare-and-swap on the version read, or a key that was just replaced would come back.
         let precondition = match (&before, precondition) {
             (Some(before), Precondition::None | Precondition::Any) => {
                 Precondition::Matches(before.etag())
@@ -60,8 +61,8 @@ impl HubClient {
         let policy = SharedAccessPolicy {
             name: draft.name,
             permissions: draft.permissions,
-            primary: given(draft.primary.or(primary))?,
-            secondary: given(draft.secondary.or(secondary))?,
+            primary: given_or_new(draft.primary.or(primary))?,
+            secondary: given_or_new(draft.secondary.or(secondary))?,
         };
         policy
             .validate()
@@ -125,7 +126,7 @@ impl HubClient {
     }
 }
 
-fn given(key: Option<SymmetricKey>) -> Result<SymmetricKey, HubError> {
+fn given_or_new(key: Option<SymmetricKey>) -> Result<SymmetricKey, HubError> {
     match key {
         Some(key) => Ok(key),
         None => Ok(random::symmetric_key()?),

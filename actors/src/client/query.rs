@@ -8,8 +8,8 @@
 //! ```
 
 mod continuation;
-mod glance;
 mod groups;
+mod local;
 mod ordered;
 mod rows;
 mod slices;
@@ -21,12 +21,15 @@ use roost_model::query::{Output, Program, Query};
 use roost_model::{ErrorCode, Identity, PartitionId};
 use tokio::sync::Semaphore;
 
-use super::{HubClient, HubError};
-use crate::query::Interest;
+use super::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::query::wanted::Interest;
 use continuation::{Continuation, Position};
 
 /// How long a page may take, over all partitions: the Java SDK waits 24 seconds for an answer.
 const LONGEST: Duration = Duration::from_secs(20);
+/// Bytes of JSON that fill a page.
+const PAGE_BYTES: u32 = 4 << 20;
 
 /// Rows or groups of one page, and how to go on.
 #[derive(Debug)]
@@ -43,13 +46,13 @@ pub struct QueryPage {
     pub twins: bool,
     /// Each a JSON object.
     pub rows: Vec<Vec<u8>>,
-    /// What asks for the next page; none when there is nothing more.
+    /// The token for the next page; none on the last page.
     pub continuation: Option<String>,
     /// How rows were found.
     pub plan: QueryExplanation,
 }
 
-/// How the leaders found what they answered.
+/// The plans by which the leaders found the rows.
 #[derive(Debug, Clone, Default)]
 pub struct QueryExplanation {
     /// The ways, and how many slices went each.
@@ -66,7 +69,7 @@ struct Running<'a> {
     partitions: Vec<PartitionId>,
     /// Rows of this page.
     limit: usize,
-    /// Gone when nobody waits for the page any more.
+    /// Dropped when the caller stops waiting, which cancels local work.
     interest: Interest,
     /// Turns for slices behind the first ones.
     further: Semaphore,
@@ -76,7 +79,7 @@ struct Running<'a> {
 impl HubClient {
     /// Answers a page of at most `limit` rows (at least one) of a query over all partitions.
     ///
-    /// Linearizable partition by partition: what was acknowledged before the call is seen.
+    /// Linearizable partition by partition: every write acknowledged before the call is seen.
     ///
     /// # Errors
     /// 400004 for what is no query, for a continuation of another query, and for more groups than there may
@@ -91,8 +94,9 @@ impl HubClient {
         let (query, spelled) = Query::parse_and_spell(text)
             .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
         let program = Program::compile(&query);
+        let scope = continuation::scope(self.context.hub.id(), text);
         let from = continuation
-            .map(|token| Continuation::read(token, text))
+            .map(|token| Continuation::read(token, &scope))
             .transpose()?;
         let (delivered, position) =
             from.map_or((0, None), |from| (from.delivered, Some(from.position)));
@@ -117,7 +121,9 @@ impl HubClient {
                 rows: Vec::new(),
                 next: None,
             },
-            (_, Output::Groups { .. }) => in_time(running.groups(position)).await?,
+            (_, Output::Groups { columns, .. }) => {
+                in_time(running.groups(columns, position)).await?
+            }
             _ if running.program.order.is_empty() => running.rows(position).await?,
             _ => in_time(running.ordered(position)).await?,
         };
@@ -132,7 +138,7 @@ impl HubClient {
                     delivered,
                     position,
                 }
-                .write(text)
+                .write(&scope)
             }),
             plan: running.explanation.into_inner(),
         })
@@ -141,7 +147,7 @@ impl HubClient {
     /// The partitions that may hold rows of the answer, ascending.
     fn asked(&self, program: &Program) -> Result<Vec<PartitionId>, HubError> {
         if self.partition_count() == 0 {
-            return Err(HubError::starting());
+            return Err(self.context.absent());
         }
         let Some(devices) = program.named_devices() else {
             return Ok(self.all_partitions().collect());
@@ -156,8 +162,8 @@ impl HubClient {
     }
 }
 
-/// Gives up a page that is known only when every row has been looked at. Trying again would take as long, so the error is
-/// none that clients try again after.
+/// Limits the time for a page that needs a scan of all rows. A retry would take as long, so the
+/// error is not transient.
 async fn in_time(
     page: impl Future<Output = Result<Gathered, HubError>>,
 ) -> Result<Gathered, HubError> {

@@ -3,15 +3,16 @@
 use roost_model::twin::TwinDocument;
 use roost_model::{ETag, Identity, IdentityRecord, Status, Twin};
 
-use super::{HubClient, HubError, unexpected};
-use crate::wire::{Answer, Document, Request, TwinAnswer, TwinChange, TwinRequest};
+use super::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::twin::{ChangeTwin, ReadTwin, TwinChange, TwinRecord, decode_twin};
 
-/// A twin, and what the registry adds to it.
+/// A twin with its identity's state in the registry.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TwinView {
-    /// Whose it is.
+    /// The twin's identity.
     pub record: IdentityRecord,
-    /// Of the device, also when the twin is a module's.
+    /// The device's status, also in a module's twin.
     pub status: Status,
     /// Whether it has a session.
     pub connected: bool,
@@ -22,7 +23,7 @@ pub struct TwinView {
 }
 
 impl TwinView {
-    /// What back ends read, ready to be written as JSON.
+    /// The document for back ends, ready to be written as JSON.
     pub fn document(&self) -> TwinDocument<'_> {
         TwinDocument {
             twin: self.twin.view(),
@@ -45,8 +46,10 @@ impl HubClient {
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
     pub async fn twin(&self, identity: &Identity) -> Result<TwinView, HubError> {
-        self.about_twin(identity, TwinRequest::Read(identity.clone()))
-            .await
+        let request = ReadTwin {
+            identity: identity.clone(),
+        };
+        view(self.ask(self.home(identity)?, request).await?)
     }
 
     /// Changes tags and desired properties, both or neither. A connected device that is subscribed is
@@ -60,35 +63,20 @@ impl HubClient {
         identity: &Identity,
         change: TwinChange,
     ) -> Result<TwinView, HubError> {
-        let request = TwinRequest::Update(identity.clone(), Box::new(change));
-        self.about_twin(identity, request).await
-    }
-
-    async fn about_twin(
-        &self,
-        identity: &Identity,
-        request: TwinRequest,
-    ) -> Result<TwinView, HubError> {
-        let home = self.home(identity)?;
-        match self.ask(home, Request::Twin(request)).await? {
-            Answer::Twin(TwinAnswer::Document(document)) => view(*document),
-            _ => Err(unexpected()),
-        }
+        let request = ChangeTwin {
+            identity: identity.clone(),
+            change,
+        };
+        view(self.ask(self.home(identity)?, request).await?)
     }
 }
 
-fn view(document: Document) -> Result<TwinView, HubError> {
+fn view(document: TwinRecord) -> Result<TwinView, HubError> {
     Ok(TwinView {
-        twin: twin(document.twin)?,
+        twin: decode_twin(document.twin)?,
         record: document.record,
         status: document.status,
         connected: document.connected,
         waiting: document.waiting,
     })
-}
-
-/// A twin from its bytes, none for one that was never changed.
-pub(crate) fn twin(bytes: Option<Vec<u8>>) -> Result<Twin, HubError> {
-    let stored = bytes.map(|bytes| Twin::new(bytes.into())).transpose();
-    Ok(stored.map_err(|_| unexpected())?.unwrap_or_default())
 }

@@ -1,41 +1,99 @@
-//! Requests about cloud-to-device messages and feedback, and their answers.
+//! Requests about cloud-to-device messages and feedback.
 
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::{FeedbackBatch, Identity, LockToken, Settlement};
-use roost_partition::{KeptLetter, WaitingMessage};
+use roost_model::{
+    Acknowledge, ConnectionEpoch, Event, FeedbackBatch, Identity, LockToken, QueuedMessage,
+    Settlement, Timestamp,
+};
 
-use super::Answer;
-use crate::client::{EnqueuedMessage, MessageDraft, ReceivedMessage};
-use crate::credential::Credential;
+use super::credential::Credential;
+use super::encoding::InnerTag;
 
-/// What a partition's leader is asked about queues.
+/// Puts a message into a device's queue.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum QueueRequest {
-    /// For the device's actor, which delivers to its session.
-    Device(Identity, QueueWork),
-    /// For the leader alone.
-    Leader(QueueLook),
+pub(crate) struct SendMessage {
+    pub(crate) identity: Identity,
+    pub(crate) tag: InnerTag<0>,
+    pub(crate) draft: MessageDraft,
 }
 
-/// What a device's actor does for its queue.
+/// Locks the next message for a device that has no session.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum QueueWork {
-    Enqueue(MessageDraft),
-    /// A device without a session asks for a message.
-    Receive {
-        credential: Credential,
-        /// How long it wants to hold the message; as long as is usual when it does not say.
-        hold: Option<Duration>,
-    },
-    Settle {
-        by: SettledBy,
-        lock: LockToken,
-        how: Settlement,
-    },
-    /// Puts a dead letter back.
-    Resubmit(u64),
+pub(crate) struct ReceiveMessage {
+    pub(crate) identity: Identity,
+    pub(crate) tag: InnerTag<1>,
+    pub(crate) credential: Credential,
+    pub(crate) hold: HoldTime,
+}
+
+/// Completes, abandons or rejects a locked message.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct SettleReceived {
+    pub(crate) identity: Identity,
+    pub(crate) tag: InnerTag<2>,
+    pub(crate) by: SettledBy,
+    pub(crate) lock: LockToken,
+    pub(crate) how: Settlement,
+}
+
+/// Moves a dead letter back into the queue. The answer is 0 if there is no such dead letter.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ResubmitMessage {
+    pub(crate) identity: Identity,
+    pub(crate) tag: InnerTag<3>,
+    pub(crate) sequence: u64,
+}
+
+/// Lists queued messages without locking them.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListMessages {
+    pub(crate) identity: Identity,
+    pub(crate) after: Option<u64>,
+    pub(crate) most: u32,
+}
+
+/// Lists dead letters.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListDeadLetters {
+    pub(crate) identity: Identity,
+    pub(crate) after: Option<u64>,
+    pub(crate) most: u32,
+}
+
+/// Deletes dead letters, and counts them.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RemoveDeadLetters {
+    pub(crate) identity: Identity,
+    /// `None` means all of them.
+    pub(crate) sequence: Option<u64>,
+}
+
+/// Deletes the queued messages that are not locked, and counts them.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct PurgeMessages {
+    pub(crate) identity: Identity,
+}
+
+/// Locks a partition's next batch of feedback.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReceiveFeedback;
+
+/// Settles a locked batch of feedback.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct SettleFeedbackBatch {
+    pub(crate) lock: LockToken,
+    pub(crate) how: Settlement,
+}
+
+/// Hands locked messages to the edge of a session.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct DeliverMessages {
+    pub(crate) identity: Identity,
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) tag: InnerTag<1>,
+    pub(crate) messages: Vec<ReceivedMessage>,
 }
 
 /// How a receiver proves that it is the device.
@@ -47,59 +105,75 @@ pub(crate) enum SettledBy {
     Credential(Credential),
 }
 
-/// What a leader does for queues without an actor.
-#[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum QueueLook {
-    Waiting {
-        identity: Identity,
-        after: Option<u64>,
-        most: u32,
-    },
-    DeadLetters {
-        identity: Identity,
-        after: Option<u64>,
-        most: u32,
-    },
-    DeleteDeadLetters {
-        identity: Identity,
-        /// All of them when none is named.
-        sequence: Option<u64>,
-    },
-    Purge(Identity),
-    /// The next batch of feedback of the partition.
-    Feedback,
-    SettleFeedback(LockToken, Settlement),
+/// A message that a back end sends to a device.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct MessageDraft {
+    /// Properties and body.
+    pub content: Event,
+    /// The outcomes for which feedback is wanted.
+    pub acknowledge: Acknowledge,
+    /// When the message expires; after the hub's default time to live when none is given.
+    pub expires_at: Option<Timestamp>,
 }
 
-/// What a leader answers about queues.
-#[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum QueueAnswer {
-    Enqueued(EnqueuedMessage),
-    Received(Option<Box<ReceivedMessage>>),
-    Waiting(Vec<WaitingMessage>),
-    DeadLetters(Vec<KeptLetter>),
-    /// How many messages or dead letters were there.
-    Count(u64),
-    Feedback(Option<(LockToken, FeedbackBatch)>),
+/// A message that has been stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct EnqueuedMessage {
+    /// Its number, unique in the device's queue.
+    pub sequence: u64,
+    /// When the hub took it.
+    pub enqueued_at: Timestamp,
+    /// When it expires.
+    pub expires_at: Timestamp,
+    /// How many messages wait for the device, this one included.
+    pub waiting: u32,
 }
 
-impl QueueRequest {
-    /// Whether it is answered without an actor.
-    pub(crate) fn is_for_leader(&self) -> bool {
-        matches!(self, QueueRequest::Leader(_))
-    }
-
-    /// Whether doing it twice is the same as doing it once.
-    pub(crate) fn is_repeatable(&self) -> bool {
-        matches!(
-            self,
-            QueueRequest::Leader(QueueLook::Waiting { .. } | QueueLook::DeadLetters { .. })
-        )
-    }
+/// A message in the hands of a receiver, which has to settle it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ReceivedMessage {
+    /// The token for settling it.
+    pub lock: LockToken,
+    /// Its number, unique in the device's queue.
+    pub sequence: u64,
+    /// When the hub took it.
+    pub enqueued_at: Timestamp,
+    /// When it expires.
+    pub expires_at: Timestamp,
+    /// How often it was abandoned.
+    pub delivery_count: u8,
+    /// Whether a receiver had it before.
+    pub redelivered: bool,
+    /// The outcomes for which its sender wants feedback.
+    pub acknowledge: Acknowledge,
+    /// Properties and body.
+    pub content: Event,
 }
 
-impl From<QueueAnswer> for Answer {
-    fn from(answer: QueueAnswer) -> Answer {
-        Answer::Queue(answer)
+/// A batch of feedback in the hands of a receiver, which has to settle it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReceivedFeedback {
+    /// The token for settling it.
+    pub lock: LockToken,
+    /// The records.
+    pub batch: FeedbackBatch,
+}
+
+/// The duration of the lock on a received message; `None` for the hub's default.
+pub type HoldTime = Option<Duration>;
+
+impl ReceivedMessage {
+    /// None for a message without a lock.
+    pub(crate) fn new(sequence: u64, message: &QueuedMessage, content: Event) -> Option<Self> {
+        Some(Self {
+            lock: message.lock?.token,
+            sequence,
+            enqueued_at: message.enqueued_at,
+            expires_at: message.expires_at,
+            delivery_count: message.delivery_count,
+            redelivered: message.was_delivered,
+            acknowledge: message.acknowledge,
+            content,
+        })
     }
 }

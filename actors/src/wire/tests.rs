@@ -1,117 +1,146 @@
-//! The bytes of what was added last: what stands before it must not move.
+//! Pins the bytes between nodes.
+//!
+//! `samples.txt` has one paragraph for each sample: the server and the retry rule, then the request
+//! and its answer, each in hexadecimal and as the decoded value. Released nodes send and expect
+//! these bytes, so they never change. A new request adds a paragraph.
 
-use roost_model::{NodeId, PartitionId, SequenceNumber};
+use std::any::type_name;
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
 
-use super::*;
-use crate::client::ReadFrom;
-use crate::readers::{Claim, Stamp};
-use crate::trouble::TroubleKind;
+use roost_model::PartitionId;
+
+use super::Call;
+use super::encoding::{decode_answer, decode_request, encode_answer, encode_request};
+use super::error::Refused;
+use super::registry::ReadStatistics;
+use super::reply::ReplyPort;
+use super::request::{Request, Route};
+use super::stream::StreamPurpose;
+
+const SAMPLES: &str = include_str!("samples.txt");
+
+/// Decodes and encodes a sample's answer, and writes the sample's paragraph anew.
+struct Replay {
+    answer: Vec<u8>,
+    paragraph: OnceLock<String>,
+}
+
+impl<R: Request, S> Route<R, S> for Replay {
+    fn route(&self, address: R::Address, request: R, _: ReplyPort<R::Answer>) {
+        let server = type_name::<S>().rsplit("::").next().unwrap();
+        let retry = if request.may_repeat() {
+            "repeated"
+        } else {
+            "once"
+        };
+        let answer = decode_answer::<R>(&self.answer);
+        let (sent, answered) = (
+            hex(&encode_request(address, &request)),
+            hex(&encode_answer::<R>(&answer)),
+        );
+        let paragraph = format!("{server} {retry}\n{sent} {request:?}\n{answered} {answer:?}");
+        self.paragraph.set(paragraph).unwrap();
+    }
+}
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn claim() -> Claim {
-    Claim {
-        number: 5,
-        group: "g".into(),
-        level: Some(-1),
-        name: "n".into(),
-        granted: Some(Stamp { term: 3, count: 4 }),
+fn word(paragraph: &str, line: usize, index: usize) -> &str {
+    let line = paragraph.lines().nth(line).unwrap();
+    line.split(' ').nth(index).unwrap()
+}
+
+fn bytes_of(paragraph: &str, line: usize) -> Vec<u8> {
+    let digits = word(paragraph, line, 0);
+    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+    (0..digits.len()).step_by(2).map(byte).collect()
+}
+
+fn samples() -> impl Iterator<Item = &'static str> {
+    SAMPLES.trim_end().split("\n\n")
+}
+
+#[test]
+fn requests_and_answers_keep_their_bytes_servers_and_retry_rules() {
+    let replay = |sample| {
+        let call = Call::decode(&bytes_of(sample, 1), Box::new(drop)).expect(sample);
+        let replay = Replay {
+            answer: bytes_of(sample, 2),
+            paragraph: OnceLock::new(),
+        };
+        call.dispatch(&replay);
+        replay
+            .paragraph
+            .into_inner()
+            .filter(|found| found != sample)
+    };
+    let changed: Vec<_> = samples().filter_map(replay).collect();
+    assert!(
+        changed.is_empty(),
+        "samples now read:\n\n{}\n",
+        changed.join("\n\n")
+    );
+}
+
+#[test]
+fn every_request_has_a_sample() {
+    let sampled: BTreeSet<_> = samples().map(|sample| word(sample, 1, 1)).collect();
+    assert_eq!(sampled, Call::NAMES.iter().copied().collect());
+}
+
+#[test]
+fn a_request_that_is_cut_extended_or_of_a_later_version_is_refused() {
+    for sample in samples() {
+        let bytes = bytes_of(sample, 1);
+        let cut = (0..bytes.len()).map(|end| bytes[..end].to_vec());
+        for wrong in cut.chain([[&bytes[..], &[0]].concat(), [&[2], &bytes[1..]].concat()]) {
+            let is_refused = Arc::new(OnceLock::new());
+            let seen = Arc::clone(&is_refused);
+            let call = Call::decode(
+                &wrong,
+                Box::new(move |answer| seen.set(answer.is_err()).unwrap()),
+            );
+            assert!(call.is_none(), "{}", hex(&wrong));
+            assert_eq!(is_refused.get(), Some(&true));
+        }
     }
 }
 
-fn golden<T: Encode + Decode<()> + std::fmt::Debug>(value: &T, expected: &str) {
-    let bytes = encode(value);
-    assert_eq!(hex(&bytes), expected, "{value:?}");
-    let read: T = decode(&bytes).unwrap();
-    assert_eq!(format!("{read:?}"), format!("{value:?}"));
+#[test]
+fn a_request_is_recognized_after_a_partition_of_any_width() {
+    for partition in [0, 250, 251, u16::MAX].map(PartitionId) {
+        let bytes = encode_request(partition, &ReadStatistics);
+        assert!(decode_request::<ReadStatistics>(&bytes).is_some());
+    }
 }
 
 #[test]
-fn calls_keep_their_bytes() {
-    let events = EventsRequest {
-        from: ReadFrom::After(SequenceNumber(7)),
-        max_events: 9,
-        wait_ms: 10,
-        applied: SequenceNumber(11),
-        lenient: true,
-    };
-    golden(&Call::Settled { revision: 2 }, "010402");
-    golden(&Call::Events(PartitionId(3), events), "0105030307090a0b01");
-    golden(&Call::NameReaders(PartitionId(3)), "010603");
-    let denials = vec![
-        (
-            8,
-            Denial::Owned {
-                level: 2,
-                by: "n".into(),
-            },
-        ),
-        (9, Denial::Crowded { most: 5 }),
-    ];
-    golden(
-        &Call::Displace(PartitionId(3), denials),
-        "01070302080004016e090105",
+fn the_answer_to_another_request_leaves_the_outcome_unknown() {
+    assert!(decode_answer::<ReadStatistics>(&[1, 5, 0, 0, 0, 0, 0]).is_ok());
+    assert_eq!(
+        decode_answer::<ReadStatistics>(&[1, 6, 0, 0, 0, 0, 0]),
+        Err(Refused::Unknown)
     );
-    golden(&Call::NameSessions(PartitionId(3)), "010803");
-    let sessions = vec![("d".parse().unwrap(), ConnectionEpoch(4))];
-    golden(
-        &Call::HoldSessions(PartitionId(3), sessions),
-        "0109030101640004",
-    );
-    golden(&Call::AwaitResult { number: 5 }, "010a05");
-    golden(&Call::Troubles("d".parse().unwrap()), "010b016400");
 }
 
 #[test]
-fn requests_about_readers_keep_their_bytes() {
-    let node = NodeId(2);
-    let sit = ReadersRequest::Sit {
-        node,
-        claim: claim(),
-    };
-    golden(&Request::Readers(sit), "011700020501670101016e010304");
-    let name = ReadersRequest::Name {
-        node,
-        below: 6,
-        claims: vec![claim()],
-    };
-    golden(&Request::Readers(name), "0117010206010501670101016e010304");
-}
-
-#[test]
-fn answers_keep_their_bytes() {
-    let page = Answer::Page {
-        batches: vec![vec![1, 2]],
-        next: SequenceNumber(3),
-        info: PartitionInfo {
-            begin_sequence: SequenceNumber(0),
-            next_sequence: SequenceNumber(3),
-            last_enqueued_at: Some(Timestamp(4)),
-        },
-    };
-    golden(&page, "0111010201020300030104");
-    let stamp = Stamp { term: 3, count: 4 };
-    golden(&Answer::Readers(ReadersAnswer::Seated(stamp)), "0112000304");
-    let verdicts = vec![None, Some(Denial::Crowded { most: 5 })];
-    golden(
-        &Answer::Readers(ReadersAnswer::Named(verdicts)),
-        "0112010200010105",
-    );
-    golden(&Answer::Held(vec![true, false]), "0113020100");
-    let trouble = Trouble {
-        kind: TroubleKind::TakenOver,
-        code: 400_027,
-        reason: "r".into(),
-        count: 5,
-        last_minute: 4,
-        first_at: Timestamp(1),
-        last_at: Timestamp(2),
-        tracking_id: None,
-    };
-    golden(
-        &Answer::Troubles(vec![trouble]),
-        "01140103fc9b1a060001720504010200",
-    );
+fn stream_headers_keep_their_bytes() {
+    let after = "d/m".parse().ok();
+    for (purpose, header) in [
+        (StreamPurpose::Append, &b"\x03\0"[..]),
+        (StreamPurpose::Export { after: None }, b"\x03\0\x01"),
+        (StreamPurpose::Export { after }, b"\x03\0\x01d/m"),
+    ] {
+        assert_eq!(purpose.header(PartitionId(3)), header);
+        assert_eq!(
+            StreamPurpose::from_header(header),
+            Some((PartitionId(3), purpose))
+        );
+    }
+    for malformed in [&b"\x03"[..], b"\x03\0\x02", b"\x03\0\x01\xff"] {
+        assert_eq!(StreamPurpose::from_header(malformed), None);
+    }
 }

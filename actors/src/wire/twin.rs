@@ -1,31 +1,61 @@
-//! What is asked about twins, and the answers.
+//! Requests about twins.
 
 use bincode::{Decode, Encode};
 use roost_model::twin::SectionChange;
-use roost_model::{ConnectionEpoch, Identity, IdentityRecord, Patch, Precondition, Status};
+use roost_model::{
+    ConnectionEpoch, ErrorCode, Identity, IdentityRecord, Patch, Precondition, Status, Twin,
+};
 
-use super::Refused;
+use super::encoding::InnerTag;
+use super::error::HubError;
 
-/// About one twin, or about many of one partition.
+/// Reads a twin for a back end.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum TwinRequest {
-    /// A back end reads it.
-    Read(Identity),
-    /// A back end changes it.
-    Update(Identity, Box<TwinChange>),
-    /// A device reads its own.
-    Fetch(Identity, ConnectionEpoch),
-    /// A device reports, once or several times.
-    Report {
-        identity: Identity,
-        epoch: ConnectionEpoch,
-        reports: Vec<Report>,
-    },
-    /// Whose desired properties are no longer at the version that the session was told last.
-    Changed(Vec<(Identity, ConnectionEpoch, u64)>),
+pub(crate) struct ReadTwin {
+    pub(crate) identity: Identity,
 }
 
-/// What a device says of itself.
+/// Updates tags and desired properties for a back end.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ChangeTwin {
+    pub(crate) identity: Identity,
+    pub(crate) change: TwinChange,
+}
+
+/// Reads a twin for its device. The answer is for [`decode_twin`].
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct FetchOwnTwin {
+    pub(crate) identity: Identity,
+    pub(crate) epoch: ConnectionEpoch,
+}
+
+/// Applies patches to the reported properties, in order. The answer has `$version` after each.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReportProperties {
+    pub(crate) identity: Identity,
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) reports: Vec<Report>,
+}
+
+/// Reads the changes of desired properties that sessions have missed.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadMissedDesired {
+    /// Each session with the last `$version` that it was sent.
+    pub(crate) sessions: Vec<(Identity, ConnectionEpoch, u64)>,
+}
+
+/// Hands a change of desired properties to the edge of a session.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct DeliverDesired {
+    pub(crate) identity: Identity,
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) tag: InnerTag<2>,
+    pub(crate) version: u64,
+    /// JSON.
+    pub(crate) patch: Vec<u8>,
+}
+
+/// One patch of the reported properties.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct Report {
     /// `$version` that the device expects.
@@ -33,35 +63,22 @@ pub(crate) struct Report {
     pub(crate) patch: Patch,
 }
 
-/// What a back end wants of a twin. A section that is not mentioned stays as it is.
+/// A back end's update of a twin. A section that is not mentioned stays as it is.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TwinChange {
-    /// What its `If-Match` asks of the twin's entity tag.
+    /// The condition of `If-Match` on the twin's entity tag.
     pub precondition: Precondition,
-    /// Whether it replaces, as those are told who watch.
+    /// Whether change events call it a replacement.
     pub replace: bool,
-    /// What is to become of the tags.
+    /// The change of the tags.
     pub tags: Option<SectionChange>,
-    /// What is to become of the desired properties.
+    /// The change of the desired properties.
     pub desired: Option<SectionChange>,
-}
-
-/// What the leader answers.
-#[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum TwinAnswer {
-    /// To a back end.
-    Document(Box<Document>),
-    /// To a device: the twin's bytes, none if it was never changed.
-    Fetched(Option<Vec<u8>>),
-    /// `$version` of the reported properties after each report.
-    Reported(Vec<Result<u64, Refused>>),
-    /// For each session in question what it has missed.
-    Changed(Vec<Missed>),
 }
 
 /// Notifications that a session has not handed on.
 #[derive(Debug, Clone, Default, Encode, Decode)]
-pub(crate) struct Missed {
+pub(crate) struct MissedChanges {
     /// `$version` and body of each, in order: the changes behind the version that the session knows,
     /// or one of all properties, when those changes are too long ago.
     pub(crate) notices: Vec<(u64, Vec<u8>)>,
@@ -69,11 +86,11 @@ pub(crate) struct Missed {
     pub(crate) more: bool,
 }
 
-/// A twin with what the registry adds to it.
+/// A twin with its identity's state in the registry.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct Document {
+pub(crate) struct TwinRecord {
     pub(crate) record: IdentityRecord,
-    /// Of the device, also when the twin is a module's.
+    /// The device's status, also in a module's twin.
     pub(crate) status: Status,
     pub(crate) connected: bool,
     /// Messages in its queue.
@@ -81,10 +98,10 @@ pub(crate) struct Document {
     pub(crate) twin: Option<Vec<u8>>,
 }
 
-// === impl TwinRequest ===
-
-impl TwinRequest {
-    pub(crate) fn only_looks(&self) -> bool {
-        matches!(self, Self::Read(_) | Self::Fetch(..) | Self::Changed(_))
-    }
+/// Decodes a stored twin; a twin that was never changed has no bytes.
+pub(crate) fn decode_twin(bytes: Option<Vec<u8>>) -> Result<Twin, HubError> {
+    let stored = bytes.map(|bytes| Twin::new(bytes.into())).transpose();
+    let stored =
+        stored.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))?;
+    Ok(stored.unwrap_or_default())
 }

@@ -22,7 +22,7 @@ pub(crate) enum Address {
     Device(Identity, DeviceNode),
     /// Cloud-to-device messages of a back end, to whatever device each of them names.
     Commands,
-    /// What became of those.
+    /// Feedback about those messages.
     Feedback,
     /// Files that devices have uploaded.
     FileNotifications,
@@ -32,7 +32,7 @@ pub(crate) enum Address {
     Redirected(String),
 }
 
-/// What a device has links for.
+/// The nodes to which a device attaches links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum DeviceNode {
     /// Telemetry; a module's inputs as well.
@@ -125,6 +125,12 @@ impl Address {
     }
 }
 
+/// The host of an absolute address, with its port; empty for a relative one.
+pub(crate) fn host(text: &str) -> &str {
+    let rest = text.split_once("://").map_or("", |(_, rest)| rest);
+    rest.split('/').next().unwrap_or_default()
+}
+
 /// Without scheme, host and port, and without slashes at its ends.
 fn path_of(text: &str) -> &str {
     let path = match text.split_once("://") {
@@ -156,7 +162,7 @@ pub(crate) fn entity(text: &str) -> &str {
     path_of(text).split('/').next().unwrap_or_default()
 }
 
-/// What of a device a link with this address is for, whoever the device is.
+/// The device node in an address, whichever device it names.
 pub(crate) fn device_node(text: &str) -> Option<DeviceNode> {
     let node = |ids| match Address::parse_with(text, ids)? {
         Address::Device(_, node) => Some(node),

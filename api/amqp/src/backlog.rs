@@ -1,4 +1,5 @@
-//! What the client has sent and the hub is not done with. It is why a link gets no more credit.
+//! Accounts for the client's deliveries that the hub still holds, for credit and back-pressure. It is why a link gets
+//! no more credit.
 //!
 //! ```text
 //!  delivery ─► Held ─┬─ a message: until it is stored or refused ─┬─► credit for another one
@@ -18,12 +19,11 @@ pub(crate) struct Backlog(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     bytes: usize,
-    /// The links of what was done with since somebody asked.
+    /// The links of the deliveries that were released since the last query.
     done: Vec<LinkId>,
 }
 
-/// A delivery that the hub holds. Whoever has it last is done with it by dropping it, be it because the
-/// work is done or because nobody wants it any more.
+/// A delivery that the hub holds. Dropping it releases the delivery, whether its work was finished or cancelled.
 #[derive(Debug)]
 pub(crate) struct Held {
     backlog: Backlog,
@@ -34,7 +34,7 @@ pub(crate) struct Held {
 // === impl Backlog ===
 
 impl Backlog {
-    /// Takes in a delivery of so many bytes that came in on a link.
+    /// Accounts for a delivery of `bytes` that came in on a link.
     pub(crate) fn hold(&self, link: LinkId, bytes: usize) -> Held {
         self.0.lock().bytes += bytes;
         Held {
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_held_counts_until_the_last_who_has_it_lets_it_go() {
+    fn a_delivery_counts_until_its_last_holder_drops_it() {
         let backlog = Backlog::default();
         let (one, other) = (LinkId::for_test(1), LinkId::for_test(2));
         let held = [

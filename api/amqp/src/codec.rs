@@ -15,6 +15,7 @@
 //! Every field of a composite is written, `null` where unset: some clients read fields by position
 //! without looking at the length. When reading, missing fields are `null` and surplus ones skipped.
 
+mod amqp_error;
 mod code;
 mod composite;
 mod decode;

@@ -1,3 +1,5 @@
+//! The `[amqp]` table of the configuration.
+
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,9 +21,8 @@ pub struct AmqpConfig {
     /// Time for the TLS handshake, and after it for SASL and `open`.
     #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
-    /// Time from then on in which somebody has to prove who they are: with a password, a token on `$cbs`, or
-    /// a certificate and a device's first link. A connection on which nothing is proved any more is closed
-    /// after as long.
+    /// Time from then on in which the client must authenticate: with a password, a token on `$cbs`, or a certificate
+    /// and a device's first link. A connection on which nothing is proved any more is closed after as long.
     #[serde(with = "humantime_serde")]
     pub proof_timeout: Duration,
     /// Silence after which a client is given up; half of it is announced.

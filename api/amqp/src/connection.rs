@@ -7,9 +7,9 @@
 //!      └── transmit ─────┴────── settle, send, accept ◄──── Done ─────┘
 //! ```
 //!
-//! Everything happens in one task, so nothing here is locked. What has to be waited for is a future in
-//! `work`; what it comes to is a [`Done`]. Nothing waits in place: a partition without a leader takes the
-//! credit of the links that send there, and nothing from the others.
+//! Everything happens in one task, so nothing here is locked. Each asynchronous operation is a future in `work`, and
+//! its result is a [`Done`]. Nothing waits in place: a partition without a leader takes the credit of the links that
+//! send there, and nothing from the others.
 
 mod attach;
 mod cbs;
@@ -19,6 +19,7 @@ mod devices;
 mod done;
 mod feedback;
 mod finish;
+mod hub;
 mod management;
 mod proof;
 mod reading;
@@ -27,7 +28,7 @@ mod settling;
 mod telemetry;
 mod twin;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ use std::time::{Duration, Instant};
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use roost_edge::{Protocol, TimeSlice};
+use roost_edge::{Edge, Protocol, TimeSlice};
 use roost_model::{CertificateChain, Identity};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
@@ -48,6 +49,7 @@ use crate::engine::{Engine, Event, LinkId};
 use crate::grants::Grants;
 use crate::limits;
 use crate::link::device::Device;
+use crate::link::replies::ReplyLinks;
 use crate::link::{Link, Service};
 use crate::metrics;
 use crate::reader_client::ReaderClient;
@@ -63,16 +65,16 @@ const MAX_INPUT: usize = 256 * 1024;
 /// Bytes of deliveries that the hub holds; beyond them the socket is not read.
 const MAX_HELD: usize = 32 * 1024 * 1024;
 /// How long a client may take to read the last bytes when the node stops. Its devices are detached afterwards.
-const LAST_WORDS: Duration = Duration::from_secs(2);
-/// Between looks at whether service links may stay.
-const LOOK: Duration = Duration::from_secs(1);
+const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time between revalidations of service links.
+const REVALIDATION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Who is at the other end.
+/// The client, as the listener knows it.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) address: Arc<str>,
     pub(crate) protocol: Protocol,
-    /// What it showed when TLS began.
+    /// The client certificates of the TLS handshake.
     pub(crate) certificates: Option<CertificateChain>,
 }
 
@@ -82,18 +84,23 @@ pub(crate) struct Connection {
     engine: Engine,
     peer: Arc<str>,
     protocol: Protocol,
-    /// The hub's name as the client knows it.
-    host: Option<String>,
-    /// What the client is, if it reads events.
+    /// Pinned to the connection's hub, which may change until `is_bound`.
+    edge: Edge,
+    is_bound: bool,
+    /// The hostname of the client's `sasl-init` or `open`; may be empty.
+    host: String,
+    /// The client's SDK, if it reads events.
     reader_client: ReaderClient,
     grants: Grants,
-    /// Nobody has proved who they are since then.
+    /// Since when the connection has had no verified credential.
     unproven_since: Option<Instant>,
     /// It was opened with a password, and ends with it.
     by_password: bool,
     links: HashMap<LinkId, Link>,
     /// Those of them on which answers go out.
-    replies: BTreeSet<LinkId>,
+    replies: ReplyLinks,
+    /// The device of each link that waits for its session or subscription.
+    pending_links: HashMap<LinkId, Identity>,
     devices: HashMap<Identity, Device>,
     /// Answers that wait for a link.
     orphans: Vec<(Service, ReplyTo, Bytes)>,
@@ -104,7 +111,7 @@ pub(crate) struct Connection {
     /// Bytes that the engine has given and the socket has not taken.
     unwritten: usize,
     open: Option<metrics::Open>,
-    last_look: Instant,
+    last_revalidation: Instant,
     /// Taken by tokens that wait for their partition to have a leader.
     patience: Arc<Semaphore>,
     /// The client said goodbye.
@@ -130,16 +137,19 @@ impl Connection {
         let now = Instant::now();
         Connection {
             engine: Engine::new(Arc::clone(&context.engine), now),
+            edge: context.edge.pinned(),
             context,
             peer: peer.address,
             protocol: peer.protocol,
-            host: None,
+            is_bound: false,
+            host: String::new(),
             reader_client: ReaderClient::default(),
             grants: Grants::new(peer.certificates),
             unproven_since: Some(now),
             by_password: false,
             links: HashMap::new(),
-            replies: BTreeSet::new(),
+            replies: ReplyLinks::default(),
+            pending_links: HashMap::new(),
             devices: HashMap::new(),
             orphans: Vec::new(),
             work: FuturesUnordered::new(),
@@ -147,8 +157,8 @@ impl Connection {
             ready: Vec::new(),
             unwritten: 0,
             open: None,
-            last_look: now,
-            patience: Arc::new(Semaphore::new(cbs::PATIENT)),
+            last_revalidation: now,
+            patience: Arc::new(Semaphore::new(cbs::MAX_WAITING_TOKENS)),
             is_clean: false,
         }
     }
@@ -163,10 +173,10 @@ impl Connection {
         // Whether TLS may hold bytes that the socket had no room for.
         let mut unflushed = false;
         let mut slice = TimeSlice::default();
-        let edge = self.context.edge.clone();
+        let edge = self.edge.clone();
         let mut leaving = pin!(async move {
             shutdown.cancelled().await;
-            tokio::time::sleep(edge.turn_to_leave()).await;
+            tokio::time::sleep(edge.drain_delay()).await;
         });
         loop {
             self.unwritten = output.len();
@@ -180,7 +190,7 @@ impl Connection {
             }
             self.unwritten = output.len();
             if self.engine.is_finished() {
-                return end(writer, &output, limits::CLOSE_TIMEOUT).await;
+                return flush_and_close(writer, &output, limits::CLOSE_TIMEOUT).await;
             }
             let deadline = self.deadline();
             let may_read = input.len() < MAX_INPUT
@@ -203,11 +213,11 @@ impl Connection {
                         return;
                     }
                 }
-                Some(done) = self.work.next(), if !self.work.is_empty() => self.done(done),
+                Some(done) = self.work.next(), if !self.work.is_empty() => self.on_done(done),
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
                 // Without a close frame, as if the node had died: whatever error stood in it, some SDKs would
                 // take it for an answer to what they did, and not connect again.
-                () = &mut leaving => return end(writer, &output, LAST_WORDS).await,
+                () = &mut leaving => return flush_and_close(writer, &output, FINAL_WRITE_TIMEOUT).await,
             }
         }
     }
@@ -231,16 +241,20 @@ impl Connection {
 
     fn on_event(&mut self, event: Event) {
         match event {
-            Event::Authenticate { credentials, .. } => self.authenticate(credentials),
+            Event::Authenticate {
+                credentials,
+                hostname,
+            } => {
+                self.set_host(hostname.unwrap_or_default());
+                self.authenticate(credentials);
+            }
             Event::Opened(opened) => {
                 let peer = &self.peer;
                 let container = opened.container_id.chars().take(128).collect::<String>();
                 tracing::debug!(%peer, container, "connection open");
                 self.open = Some(metrics::opened(self.protocol.name()));
                 self.reader_client = ReaderClient::of(opened.properties.as_ref());
-                self.host = opened
-                    .hostname
-                    .filter(|host| self.context.edge.is_hub(host));
+                self.host_opened(opened.hostname.unwrap_or_default());
             }
             Event::SessionBegun(_) => self.session_begun(),
             Event::Ended { .. } => {}
@@ -262,7 +276,7 @@ impl Connection {
             Event::Detached { link, error, .. } => {
                 if let Some(error) = error {
                     let peer = &self.peer;
-                    tracing::info!(%peer, condition = %error.condition, "link detached by the client");
+                    tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "link detached by the client");
                 }
                 self.detached(link);
             }
@@ -285,7 +299,7 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), output: &[u8]) -> io::Res
 
 /// Gives the client a while to take the last bytes, and the end of TLS, which it may wait for. It need not be
 /// there any more.
-async fn end(mut writer: impl AsyncWrite + Unpin, output: &[u8], patience: Duration) {
+async fn flush_and_close(mut writer: impl AsyncWrite + Unpin, output: &[u8], patience: Duration) {
     let last = async {
         writer.write_all(output).await?;
         writer.shutdown().await

@@ -1,8 +1,7 @@
-//! What all connections of a node share.
+//! The state that all AMQP connections of a node share.
 
 use std::sync::Arc;
 
-use roost_actors::client::HubClient;
 use roost_edge::Edge;
 
 use crate::config::AmqpConfig;
@@ -11,20 +10,18 @@ use crate::engine::EngineConfig;
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) edge: Edge,
-    pub(crate) hub: HubClient,
     pub(crate) config: AmqpConfig,
     pub(crate) engine: Arc<EngineConfig>,
 }
 
 impl Context {
-    pub(crate) fn new(config: AmqpConfig, edge: Edge, hub: HubClient) -> Context {
+    pub(crate) fn new(config: AmqpConfig, edge: Edge) -> Context {
         let mut engine = EngineConfig::new(edge.hub().as_str());
         engine.idle_timeout = config.idle_timeout;
         engine.handshake_timeout = config.handshake_timeout;
         engine.max_links = config.max_links;
         Context {
             edge,
-            hub,
             config,
             engine: Arc::new(engine),
         }

@@ -33,7 +33,7 @@ pub use self::event::{Attaching, Delivery, Event, Opened, Side};
 pub use self::id::{DeliveryId, LinkId, SessionId};
 pub use self::link::Outgoing;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -60,7 +60,7 @@ pub struct Engine {
     /// Bytes of unfinished deliveries of all links.
     assembled: usize,
     /// Channels whose incoming window is low.
-    low_windows: Vec<u16>,
+    low_windows: BTreeSet<u16>,
     next_serial: u32,
     next_tag: u64,
 }
@@ -79,7 +79,7 @@ impl Engine {
             peer_channel_max: 0,
             links: 0,
             assembled: 0,
-            low_windows: Vec::new(),
+            low_windows: BTreeSet::new(),
             next_serial: 0,
             next_tag: 0,
         }
@@ -97,7 +97,7 @@ impl Engine {
             }
             if !self.step(now, input) {
                 if self.events.is_empty() {
-                    // What a burst had grown.
+                    // Frees the capacity that a burst has left.
                     self.events = VecDeque::new();
                 }
                 return None;

@@ -1,4 +1,4 @@
-//! What a client asks for and is not there, in the words that Event Hubs clients know.
+//! Errors for missing entities, in the words that Event Hubs clients know.
 //!
 //! .NET, Java and JavaScript tell a name that does not exist from a bad line by the text alone: they look for
 //! `The messaging entity … could not be found`, and try again for minutes without it. Source: azure-sdk-for-net,
@@ -10,7 +10,7 @@ use roost_model::{ErrorCode, HubName, PartitionId};
 /// Characters of an address or name that errors and the log repeat.
 const SHOWN: usize = 260;
 
-/// No event stream of this hub. Only who has shown a policy's token is told its name.
+/// No event stream of this hub. The right name is given only to a client that has shown a policy's token.
 pub(crate) fn no_stream(name: &str, known_to: Option<&HubName>) -> Refusal {
     let there_is = known_to.map(HubName::event_stream);
     let there_is = there_is.map(|stream| format!("this hub's event stream is EntityPath={stream}"));

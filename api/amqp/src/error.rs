@@ -1,4 +1,4 @@
-//! What a refusal looks like in AMQP.
+//! Maps refusals to AMQP errors.
 //!
 //! Source: azure-iot-sdk-node, `common/transport/amqp/src/amqp_common_errors.ts` (the conditions that it knows).
 
@@ -8,7 +8,7 @@ use roost_model::ErrorCode;
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Symbol};
 
-/// What a client asked for cannot be, whoever asks and whenever.
+/// The request is invalid, and a retry cannot help.
 pub(crate) const ARGUMENT: Symbol = Symbol::constant("com.microsoft:argument-error");
 
 /// Vendor conditions that SDKs map to errors of their own.

@@ -1,4 +1,4 @@
-//! What a connection has proved.
+//! The verified credentials of a connection, all of one hub.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use roost_edge::{Credential, Edge, Principal, Refusal};
 use roost_model::{CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp};
 
-/// What every service link needs.
+/// The permission that every service link needs.
 const NEEDED: Permissions = Permissions::SERVICE_CONNECT;
 
 /// Tokens and certificates of one connection.
@@ -18,7 +18,7 @@ pub(crate) struct Grants {
     policies: BTreeMap<u64, PolicyToken>,
     /// The number of each scope's token.
     scopes: HashMap<Scope, u64>,
-    /// What the client showed when TLS began.
+    /// The client certificates of the TLS handshake.
     certificates: Option<CertificateChain>,
 }
 
@@ -35,13 +35,13 @@ struct PolicyToken {
     expires_at: Timestamp,
 }
 
-/// What a service link rests on.
+/// The token and policy that authorize a service link.
 #[derive(Debug, Clone)]
-pub(crate) struct Ground {
+pub(crate) struct LinkGrant {
     /// A renewed token for the same takes the place of the first.
     scope: Scope,
     token: Arc<str>,
-    /// What the link is for.
+    /// The link's resource.
     resource: Vec<String>,
     principal: Principal,
 }
@@ -50,7 +50,7 @@ pub(crate) struct Ground {
 #[derive(Debug, Default)]
 pub(crate) struct ValidTokens(HashSet<usize>);
 
-/// Whom a token speaks for.
+/// The subject of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Subject {
     /// A device or module.
@@ -66,7 +66,7 @@ pub(crate) enum Subject {
 pub(crate) struct Bearer {
     /// The id as it stands in the resource.
     pub(crate) written: Identity,
-    /// What it is if it was encoded twice, where that makes a difference.
+    /// The id if it was encoded twice, where that makes a difference.
     pub(crate) decoded: Option<Identity>,
 }
 
@@ -144,7 +144,7 @@ impl Subject {
 
 impl Bearer {
     /// Both that it can be, the one first that is `known` already.
-    pub(crate) fn readings(
+    pub(crate) fn candidates(
         self,
         known: impl Fn(&Identity) -> bool,
     ) -> (Identity, Option<Identity>) {
@@ -167,7 +167,7 @@ impl From<Identity> for Bearer {
 // === impl Grants ===
 
 impl Grants {
-    /// What a client has proved by the TLS handshake, if anything.
+    /// No tokens yet, and the certificates of the TLS handshake, if any.
     pub(crate) fn new(certificates: Option<CertificateChain>) -> Grants {
         Grants {
             certificates,
@@ -185,12 +185,12 @@ impl Grants {
         self.devices.is_empty() && self.policies.is_empty()
     }
 
-    /// Whether there can be a token for this when there may be so many.
+    /// Whether a token for `subject` fits within the limit of `most` tokens.
     pub(crate) fn has_room(&self, subject: &Subject, most: usize) -> bool {
         let renews = match subject {
             Subject::Device(bearer) => {
-                let mut readings = std::iter::once(&bearer.written).chain(&bearer.decoded);
-                readings.any(|identity| self.devices.contains_key(identity))
+                let mut candidates = std::iter::once(&bearer.written).chain(&bearer.decoded);
+                candidates.any(|identity| self.devices.contains_key(identity))
             }
             Subject::Policy(scope) => self.scopes.contains_key(scope),
         };
@@ -251,9 +251,9 @@ impl Grants {
         self.policies.insert(number, token);
     }
 
-    /// What a device can connect with, and the scope if that is a policy's token: its own token, its
-    /// device's, a policy's, a certificate. A gateway shows a certificate of its own and has tokens for
-    /// its devices.
+    /// The credential for a device, and its scope if it is a policy's token. In order of preference: its own token,
+    /// its device's, a policy's, a certificate. A gateway shows a certificate of its own and has tokens for its
+    /// devices.
     pub(crate) fn credential(
         &self,
         edge: &Edge,
@@ -289,11 +289,15 @@ impl Grants {
         )
     }
 
-    /// What a service link for `resource` may rest on.
+    /// Finds a token that authorizes a service link to `resource`.
     ///
     /// # Errors
     /// 401003 when no token is for it, 401002 when the policy lacks the permission.
-    pub(crate) fn ground(&self, edge: &Edge, resource: &[&str]) -> Result<Ground, Refusal> {
+    pub(crate) fn authorize_link(
+        &self,
+        edge: &Edge,
+        resource: &[&str],
+    ) -> Result<LinkGrant, Refusal> {
         let mut refusal = Refusal::new(
             ErrorCode::IotHubUnauthorized,
             "no token for this was put on $cbs",
@@ -305,7 +309,7 @@ impl Grants {
             }
             match edge.authorize(Some(&policy.token), resource, NEEDED) {
                 Ok(principal) => {
-                    return Ok(Ground {
+                    return Ok(LinkGrant {
                         scope: policy.scope.clone(),
                         token: Arc::clone(&policy.token),
                         resource: resource.iter().map(|&one| one.to_owned()).collect(),
@@ -323,28 +327,28 @@ impl Grants {
     /// # Errors
     /// 401003 when its policy has changed, or its token has expired and was not renewed; 401002 when the
     /// policy has lost the permission.
-    pub(crate) fn uphold(
+    pub(crate) fn revalidate(
         &self,
         edge: &Edge,
-        ground: &mut Ground,
+        grant: &mut LinkGrant,
         valid: &mut ValidTokens,
     ) -> Result<(), Refusal> {
-        if valid.0.contains(&ground.token.as_ptr().addr()) {
+        if valid.0.contains(&grant.token.as_ptr().addr()) {
             return Ok(());
         }
         let now = edge.now();
-        let number = self.scopes.get(&ground.scope);
+        let number = self.scopes.get(&grant.scope);
         let token = number
             .and_then(|number| self.policies.get(number))
             .filter(|token| token.expires_at > now)
             .ok_or_else(|| Refusal::new(ErrorCode::IotHubUnauthorized, "the token has expired"))?;
-        if !Arc::ptr_eq(&token.token, &ground.token) {
-            let resource: Vec<&str> = ground.resource.iter().map(String::as_str).collect();
-            ground.principal = edge.authorize(Some(&token.token), &resource, NEEDED)?;
-            ground.token = Arc::clone(&token.token);
+        if !Arc::ptr_eq(&token.token, &grant.token) {
+            let resource: Vec<&str> = grant.resource.iter().map(String::as_str).collect();
+            grant.principal = edge.authorize(Some(&token.token), &resource, NEEDED)?;
+            grant.token = Arc::clone(&token.token);
         }
-        edge.uphold(&ground.principal)?;
-        valid.0.insert(ground.token.as_ptr().addr());
+        edge.revalidate(&grant.principal)?;
+        valid.0.insert(grant.token.as_ptr().addr());
         Ok(())
     }
 
@@ -401,7 +405,7 @@ mod tests {
             panic!("no device");
         };
         let of = |known: &str| {
-            let (first, second) = bearer.clone().readings(|one| one.to_string() == known);
+            let (first, second) = bearer.clone().candidates(|one| one.to_string() == known);
             [first, second.unwrap()].map(|identity| identity.to_string())
         };
         assert_eq!(of("nobody"), ["00%3a1a", "00:1a"]);

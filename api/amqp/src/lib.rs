@@ -53,10 +53,9 @@
 //! | `grants` | what a connection has proved |
 //! | `backlog` | what a client has sent and the hub is not done with |
 //!
-//! What the engine does by itself: protocol headers, opening, beginning and ending, answers to
-//! detach and close, windows in both directions, cutting and joining of messages, heartbeats, and the
-//! end of whatever a client breaks. What the host does: authentication, which links there are, credit,
-//! messages and their outcomes.
+//! The engine handles protocol headers, opening, beginning and ending, answers to detach and close, windows in both
+//! directions, fragmentation and reassembly of messages, heartbeats, and protocol violations. The host handles
+//! authentication, the admission of links, credit, messages and their outcomes.
 //!
 //! Not there, because no client of a hub asks for it: transactions, resumption of links, sessions and
 //! links that the server begins.

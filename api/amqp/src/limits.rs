@@ -1,4 +1,4 @@
-//! Every bound of the engine, on one page. What a client may ask for and does not get stands here.
+//! Every bound of the engine, on one page. They hold whatever a client asks for.
 
 use std::time::Duration;
 

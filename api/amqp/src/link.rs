@@ -3,6 +3,7 @@
 pub(crate) mod device;
 pub(crate) mod feedback;
 pub(crate) mod reader;
+pub(crate) mod replies;
 
 use std::collections::VecDeque;
 
@@ -13,7 +14,7 @@ use crate::address::{DeviceNode, Ids};
 use crate::backlog::Held;
 use crate::codec::Role;
 use crate::engine::{Outgoing, SessionId};
-use crate::grants::Ground;
+use crate::grants::LinkGrant;
 use crate::metrics::Open;
 use feedback::FeedbackLink;
 use reader::Reader;
@@ -23,7 +24,7 @@ const MESSAGES: u32 = 256;
 /// The same for requests. Their answers wait here until the client takes them, and are larger.
 const REQUESTS: u32 = 32;
 
-/// What sections and properties take beside the bodies.
+/// Bytes allowed for sections and properties beside the bodies.
 const SECTIONS: usize = 64 * 1024;
 /// Bytes of a request: a token, and what it is for.
 const MAX_REQUEST: u64 = 16 * 1024;
@@ -39,12 +40,12 @@ pub(crate) struct Link {
     pub(crate) held: u32,
     /// The client takes deliveries as settled: none is heard of again once it is handed over.
     pub(crate) takes_settled: bool,
-    /// What a service link rests on.
-    pub(crate) ground: Option<Box<Ground>>,
+    /// The token and policy that authorize a service link.
+    pub(crate) grant: Option<Box<LinkGrant>>,
     pub(crate) _open: Open,
 }
 
-/// What a link is for.
+/// The purpose of a link.
 #[derive(Debug)]
 pub(crate) enum Kind {
     /// Requests to `$cbs` or `$management`.
@@ -55,7 +56,7 @@ pub(crate) enum Kind {
     Device(Identity, DeviceNode, Role),
     /// Cloud-to-device messages from a back end, and how it writes ids, if it has said so.
     Commands(Option<Ids>),
-    /// What became of those.
+    /// Feedback about those messages.
     Feedback(FeedbackLink),
     /// Nothing comes here yet: devices cannot upload files.
     FileNotifications,
@@ -63,8 +64,8 @@ pub(crate) enum Kind {
     Events(Box<Reader>),
 }
 
-/// What answers requests.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A node that answers requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
     Cbs,
     Management,

@@ -1,4 +1,4 @@
-//! What the hub's messages are in AMQP, and back.
+//! Converts between the hub's messages and those of AMQP.
 //!
 //! | here | in AMQP |
 //! |---|---|

@@ -16,7 +16,7 @@ use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Value};
 use crate::error::{self, ARGUMENT};
 
-/// Who reads events, as far as it changes what the client is told.
+/// The SDK of an event reader, where it needs errors in a form of its own.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ReaderClient {
     /// Hands errors on.

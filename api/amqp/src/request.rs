@@ -87,7 +87,7 @@ mod tests {
                 }),
                 ..Message::default()
             };
-            let reply = ReplyTo::of(SessionId::for_test(), &request, held);
+            let reply = ReplyTo::of(SessionId::for_test(0), &request, held);
             assert_eq!(reply.address.as_deref(), Some("cbs"));
             let bytes = reply.answer(200, "OK", &Value::Null);
             let answer = Message::decode(&bytes).unwrap();

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::codec::{Symbol, Symbols};
 
-/// How a client authenticates. What it may do after that is the host's business.
+/// How a client authenticates. Authorization is left to the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mechanism {
     /// Microsoft's name for ANONYMOUS with a token to follow on `$cbs`.
@@ -48,7 +48,7 @@ impl Mechanism {
         matches!(self, Mechanism::Plain | Mechanism::External)
     }
 
-    /// What the client said; `None` when it makes no sense.
+    /// The credentials in a response; `None` if it is malformed.
     pub(crate) fn credentials(self, response: &Bytes) -> Option<Credentials> {
         match self {
             Mechanism::Mssbcbs | Mechanism::Anonymous => Some(Credentials::Anonymous),
@@ -71,7 +71,7 @@ fn text(bytes: impl AsRef<[u8]>) -> Option<String> {
     std::str::from_utf8(bytes.as_ref()).ok().map(str::to_owned)
 }
 
-/// What a client says about itself.
+/// A client's SASL credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credentials {
     /// Nothing: ANONYMOUS and MSSBCBS. A token follows on `$cbs`, if any.
@@ -80,7 +80,7 @@ pub enum Credentials {
     Plain {
         /// On whose behalf; empty for its own.
         authzid: String,
-        /// Who it is.
+        /// The authentication identity.
         authcid: String,
         /// The secret; a token or a key.
         password: Password,

@@ -67,7 +67,7 @@ impl ServerHandle {
     }
 }
 
-/// What every accept loop needs.
+/// The state that the accept loops share.
 #[derive(Clone)]
 struct Server {
     context: Arc<Context>,
@@ -79,6 +79,8 @@ struct Server {
 
 /// Starts the AMQP edge on the runtime of the caller. It listens when this returns.
 ///
+/// Connections get the client of their hub from `edge`; `_hub` is there for callers written for release 0.1.
+///
 /// When `shutdown` is cancelled the listeners close, and open connections are closed and their devices
 /// detached, one after the other and for at most `shutdown_timeout` after the last one's turn.
 ///
@@ -88,18 +90,18 @@ pub fn serve(
     config: AmqpConfig,
     tls: Arc<rustls::ServerConfig>,
     edge: Edge,
-    hub: HubClient,
+    _hub: HubClient,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, ServeError> {
     check(&config)?;
     let listeners = Listeners::bind(&config)?;
     let addresses = listeners.addresses();
-    let patience = edge.longest_turn() + config.shutdown_timeout;
+    let patience = edge.longest_drain_delay() + config.shutdown_timeout;
     let server = Server {
         places: Arc::new(Semaphore::new(
             config.max_connections.min(Semaphore::MAX_PERMITS),
         )),
-        context: Arc::new(Context::new(config, edge, hub)),
+        context: Arc::new(Context::new(config, edge)),
         acceptor: TlsAcceptor::from(tls),
         connections: TaskTracker::new(),
         shutdown,
@@ -140,7 +142,7 @@ fn check(config: &AmqpConfig) -> Result<(), ServeError> {
 
 impl Server {
     async fn accept_tls(self, listener: TcpListener) {
-        while let Some(place) = self.place().await {
+        while let Some(place) = self.connection_permit().await {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
                 () = self.shutdown.cancelled() => return,
@@ -159,7 +161,7 @@ impl Server {
     }
 
     async fn accept_tunnelled(self, listener: UnixListener) {
-        while let Some(place) = self.place().await {
+        while let Some(place) = self.connection_permit().await {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
                 () = self.shutdown.cancelled() => return,
@@ -178,7 +180,7 @@ impl Server {
     }
 
     /// Room for one more connection; none when the node stops.
-    async fn place(&self) -> Option<tokio::sync::OwnedSemaphorePermit> {
+    async fn connection_permit(&self) -> Option<tokio::sync::OwnedSemaphorePermit> {
         tokio::select! {
             place = Arc::clone(&self.places).acquire_owned() => place.ok(),
             () = self.shutdown.cancelled() => None,

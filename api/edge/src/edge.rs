@@ -1,105 +1,132 @@
-//! The edge of a node: every node is one, for every partition.
+//! The edge of a node: every node is one, for every partition of every hub.
 
-mod arrivals;
+mod admission;
+mod authorize;
+mod certificate;
+mod directory;
 mod receive;
+mod select;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_actors::auth::{self, AuthError};
-use roost_actors::{ActorSystem, AttachOptions, Credential, DeviceClient, TroubleKind};
-use roost_cluster::Clock;
+use roost_actors::auth::AuthError;
+use roost_actors::client::HubClient;
+use roost_actors::{ActorSystem, AttachOptions, Credential, Hubs, TroubleKind};
+use roost_cluster::Hub;
 use roost_model::limits::MAX_MODEL_ID_CHARS;
-use roost_model::{
-    ErrorCode, HubName, Identity, KeyFingerprint, Limits, Permissions, SasToken, SymmetricKey,
-    Timestamp,
-};
+use roost_model::{ErrorCode, HubName, Identity, Limits, Timestamp};
 use tokio::runtime::Handle;
 
 use crate::metrics;
 use crate::proxy::ProxyConfig;
 use crate::refusal::Refusal;
 use crate::request::{ConnectRequest, Protocol, SendRequest};
+use crate::scope::HubScope;
 use crate::session::Session;
-use arrivals::Arrivals;
+use crate::tls::ServerTls;
+use admission::Admission;
+pub use authorize::Principal;
+use directory::Directory;
 pub use receive::{QueueRequest, Receive, Settle};
 
 /// A handle to the node's edge. Cheap to clone, usable from any thread.
+///
+/// A new handle serves each request of a device at the hub that the request names; its other methods mean the first
+/// hub. [`Edge::named`] and its like give handles that are *pinned*: all their methods mean one hub, even if another
+/// hub takes that name later.
 #[derive(Debug, Clone)]
 pub struct Edge {
-    inner: Arc<Inner>,
-    proxies: Arc<ProxyConfig>,
+    node: Arc<NodeEdge>,
+    scope: Arc<HubScope>,
+    is_pinned: bool,
 }
 
-#[derive(Debug)]
-struct Inner {
-    /// Counts until the cluster is formed.
-    name: HubName,
-    devices: DeviceClient,
-    clock: Arc<dyn Clock>,
-    /// Protocols run on threads of their own; the hub's work runs here.
-    runtime: Handle,
-    arrivals: Arrivals,
-}
-
-/// Who a service request comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Principal {
-    /// The shared access policy that signed the request.
-    pub policy: String,
-    /// What it may do.
-    pub permissions: Permissions,
-    /// What the request needs.
-    needed: Permissions,
-    /// Which of the policy's keys signed it.
-    key: KeyFingerprint,
-    /// When the token that came with the request runs out.
-    expires_at: Timestamp,
+/// The parts that all hubs share.
+#[derive(Debug, Clone)]
+struct NodeEdge {
+    directory: Arc<Directory>,
+    admission: Arc<Admission>,
+    proxies: ProxyConfig,
+    tls: Option<ServerTls>,
 }
 
 // === impl Edge ===
 
 impl Edge {
-    /// The edge of a node whose actor layer runs. `name` is the hub's for as long as there is none yet.
+    /// An edge for one hub only. `name` stands for the hub's until the cluster is formed.
     pub fn new(system: &ActorSystem, name: HubName) -> Edge {
+        Edge::with_directory(system, None, name)
+    }
+
+    /// An edge for all hubs of the cluster. `name` stands for the first hub's until the cluster is formed.
+    pub fn for_hubs(hubs: &Hubs, name: HubName) -> Edge {
+        Edge::with_directory(&hubs.first(), Some(hubs.clone()), name)
+    }
+
+    fn with_directory(first: &ActorSystem, hubs: Option<Hubs>, name: HubName) -> Edge {
         Edge {
-            inner: Arc::new(Inner {
-                name,
-                devices: system.devices(),
-                clock: Arc::clone(system.cluster().clock()),
-                runtime: Handle::current(),
-                arrivals: Arrivals::new(),
+            node: Arc::new(NodeEdge {
+                directory: Arc::new(Directory::new(first.clone(), hubs)),
+                admission: Arc::new(Admission::new()),
+                proxies: ProxyConfig::default(),
+                tls: None,
             }),
-            proxies: Arc::default(),
+            scope: HubScope::new(first, name, Handle::current()),
+            is_pinned: false,
         }
     }
 
     /// The same with load balancers in front of its listeners.
     #[must_use]
-    pub fn behind(self, proxies: ProxyConfig) -> Edge {
-        Edge {
-            proxies: Arc::new(proxies),
-            ..self
-        }
+    pub fn behind(mut self, proxies: ProxyConfig) -> Edge {
+        Arc::make_mut(&mut self.node).proxies = proxies;
+        self
     }
 
-    /// Load balancers that say for whom they connect.
+    /// The load balancers that send a PROXY protocol header.
     pub fn proxies(&self) -> &ProxyConfig {
-        &self.proxies
+        &self.node.proxies
     }
 
     /// The hub's name.
     pub fn hub(&self) -> HubName {
-        let settings = self.inner.devices.settings();
+        let settings = self.scope.devices.settings();
         settings.map_or_else(
-            || self.inner.name.clone(),
+            || self.scope.name.clone(),
             |settings| settings.configuration.name.clone(),
         )
     }
 
+    /// The hub's name for the log field `hub`.
+    pub fn hub_label(&self) -> &str {
+        self.scope.name.as_str()
+    }
+
+    /// The hub in the cluster layer.
+    pub fn unit(&self) -> &Hub {
+        &self.scope.unit
+    }
+
+    /// The hub's registry, twins, queues and events, for back ends.
+    pub fn client(&self) -> &HubClient {
+        &self.scope.client
+    }
+
+    /// The runtime on which the hub and the cluster work.
+    pub fn runtime(&self) -> &Handle {
+        &self.scope.runtime
+    }
+
+    /// Resolves when the hub is deleted, with the refusal for its clients. Cancel-safe.
+    pub async fn deleted(&self) -> Refusal {
+        self.scope.unit.deleted().await;
+        Refusal::hub_deleted()
+    }
+
     /// Whether Event Hubs clients may call the hub's event stream so; in whatever case.
     pub fn is_event_stream(&self, name: &str) -> bool {
-        let settings = self.inner.devices.settings();
+        let settings = self.scope.devices.settings();
         settings.is_some_and(|settings| {
             let mut streams = settings.hosts().map(HubName::event_stream);
             streams.any(|stream| stream.eq_ignore_ascii_case(name))
@@ -108,50 +135,61 @@ impl Edge {
 
     /// Whether clients may call the hub by this name, with or without a port behind it.
     pub fn is_hub(&self, host: &str) -> bool {
-        self.inner.devices.is_hub(host)
+        self.scope.devices.is_hub(host)
     }
 
     /// The time of this node.
     pub fn now(&self) -> Timestamp {
-        self.inner.clock.now()
+        self.scope.devices.now()
     }
 
     /// The hub's limits of the moment.
     pub fn limits(&self) -> Limits {
-        self.inner.devices.limits()
+        self.scope.devices.limits()
     }
 
     /// Waits until a new connection may begin its handshake: connections come one after the other, as fast as
     /// the node keeps up, so that those which stand are served meanwhile.
-    pub async fn turn_to_come(&self) {
-        self.inner.arrivals.turn(&self.inner.runtime).await;
+    pub async fn wait_for_admission(&self) {
+        self.node.admission.wait(&self.scope.runtime).await;
     }
 
     /// How long a connection stays that is to end because the node stops: they end one after the other, so
     /// that their devices do not all come to the other nodes at once. To be asked once for each connection, when
     /// no new ones are taken any more.
-    pub fn turn_to_leave(&self) -> Duration {
-        self.inner.devices.turn_to_leave()
+    pub fn drain_delay(&self) -> Duration {
+        self.scope.devices.drain_delay()
     }
 
-    /// How long the last one stays at most.
-    pub fn longest_turn(&self) -> Duration {
-        self.inner.devices.longest_turn()
+    /// The upper bound of [`Edge::drain_delay`].
+    pub fn longest_drain_delay(&self) -> Duration {
+        self.scope.devices.max_drain_delay()
     }
 
     /// Verifies the credential at the device's leader and attaches the device, cluster-wide; the
     /// newest session of an identity wins.
     ///
     /// # Errors
-    /// 401001 for another hub's name, 401003 for a credential that does not fit, 404001 and 404010
+    /// 401001 for an unknown hub, 401003 for a credential that does not fit, 404001 and 404010
     /// for an unknown identity, 403012 for a disabled one, 503001 without a leader.
     pub async fn connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
         let protocol = request.protocol;
-        let connected = self.try_connect(request).await;
-        if let Err(refusal) = &connected {
-            metrics::refused(protocol, refusal.code());
+        let edge = self
+            .for_device(&request.host, protocol)
+            .inspect_err(|refusal| self.note_unknown_host(&request, refusal))?;
+        edge.count_refusal(protocol, edge.try_connect(request).await)
+    }
+
+    /// Notes a wrong host name at the hub that the device must have meant: the only one, or that of its token.
+    fn note_unknown_host(&self, request: &ConnectRequest, refusal: &Refusal) {
+        let meant = match &request.credential {
+            _ if self.is_pinned || !self.has_several_hubs() => Some(self.clone()),
+            Credential::Sas(token) => self.for_request("", Some(token)).ok(),
+            _ => None,
+        };
+        if let Some(edge) = meant {
+            edge.note_claim(&request.identity, refusal);
         }
-        connected
     }
 
     async fn try_connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
@@ -166,21 +204,19 @@ impl Edge {
             model_id: request.model_id,
             will: request.will,
         };
-        let inner = &self.inner;
-        let devices = inner.devices.clone();
-        let runtime = inner.runtime.clone();
+        let scope = Arc::clone(&self.scope);
         // On the hub's runtime to its end: a caller that gives up meanwhile leaves no session
         // behind, because the session is dropped there, which detaches it.
-        let attached = inner.runtime.spawn(async move {
-            let slot = devices.attach(options).await?;
-            Ok(Session::new(slot, devices, runtime, protocol))
+        let attached = self.scope.runtime.spawn(async move {
+            let slot = scope.devices.attach(options).await?;
+            Ok(Session::new(slot, scope, protocol))
         });
         attached.await.map_err(|_| Refusal::stopping())?
     }
 
-    /// What needs no look at the identity.
+    /// The checks that do not need the registry.
     fn check_connect(&self, request: &ConnectRequest) -> Result<(), Refusal> {
-        self.check_host(&request.host)?;
+        self.check_token_host(&request.host, &request.credential)?;
         if let Some(will) = &request.will {
             self.check_size(will.size(), self.limits().max_message_bytes)?;
         }
@@ -192,16 +228,16 @@ impl Edge {
         Ok(())
     }
 
-    /// Keeps why a connection was refused, for who asks what is wrong with the device. To be called by protocols as
+    /// Records why a connection was refused, for the device's connection diagnostics. To be called by protocols as
     /// well that refuse one before [`Edge::connect`].
     pub fn note_claim(&self, identity: &Identity, refusal: &Refusal) {
-        let devices = &self.inner.devices;
+        let devices = &self.scope.devices;
         devices.note_claim(identity, refusal.code(), &refusal.to_string());
     }
 
-    /// Gives the last refusal of an identity for this reason the name under which it stands in the log.
+    /// Attaches the log's tracking id to the identity's last refusal with this code.
     pub fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
-        self.inner.devices.name_refusal(identity, code, tracking_id);
+        self.scope.devices.name_refusal(identity, code, tracking_id);
     }
 
     /// Checks a credential that a device shows before it asks for anything; gives when it runs out.
@@ -214,18 +250,18 @@ impl Edge {
         host: &str,
         credential: Credential,
     ) -> Result<Timestamp, Refusal> {
-        self.check_host(host)?;
-        check_shown(&credential)?;
-        let devices = self.inner.devices.clone();
+        let edge = self.serving(host)?;
+        edge.check_credential(host, &credential)?;
+        let devices = edge.scope.devices.clone();
         let proving = self
-            .inner
+            .scope
             .runtime
             .spawn(async move { devices.prove(&identity, credential).await });
         Ok(proving.await.map_err(|_| Refusal::stopping())??)
     }
 
-    /// Checks who wants to send without a session, before what it has to say is read: strangers do not
-    /// get to fill the memory of the node.
+    /// Authenticates a device without a session before its body is read, so that unauthenticated clients cannot fill
+    /// the node's memory.
     ///
     /// # Errors
     /// As [`Edge::connect`].
@@ -235,11 +271,9 @@ impl Edge {
         host: &str,
         credential: Credential,
     ) -> Result<(), Refusal> {
-        let proved = self.prove(identity, host, credential).await;
-        if let Err(refusal) = &proved {
-            metrics::refused(Protocol::Https, refusal.code());
-        }
-        proved.map(drop)
+        let edge = self.for_device(host, Protocol::Https)?;
+        let proved = edge.prove(identity, host, credential).await;
+        edge.count_refusal(Protocol::Https, proved).map(drop)
     }
 
     /// Stores telemetry of a device without a session: all events durable on a majority, or none.
@@ -247,16 +281,12 @@ impl Edge {
     /// # Errors
     /// As [`Edge::connect`], and 413001 for events above the hub's limits.
     pub async fn send_once(&self, request: SendRequest) -> Result<(), Refusal> {
-        let sent = self.try_send_once(request).await;
-        if let Err(refusal) = &sent {
-            metrics::refused(Protocol::Https, refusal.code());
-        }
-        sent
+        let edge = self.for_device(&request.host, Protocol::Https)?;
+        edge.count_refusal(Protocol::Https, edge.try_send_once(request).await)
     }
 
     async fn try_send_once(&self, request: SendRequest) -> Result<(), Refusal> {
-        self.check_host(&request.host)?;
-        check_shown(&request.credential)?;
+        self.check_credential(&request.host, &request.credential)?;
         let limits = self.limits();
         if request.events.is_empty() {
             return Err(Refusal::new(
@@ -272,7 +302,7 @@ impl Edge {
         let (largest, total) = sizes.fold((0, 0), |(largest, total), size| {
             (size.max(largest), total + size)
         });
-        let devices = self.inner.devices.clone();
+        let devices = self.scope.devices.clone();
         self.check_size(largest, limits.max_message_bytes)
             .and_then(|()| self.check_size(total, limits.max_batch_bytes))
             .inspect_err(|refusal| {
@@ -280,94 +310,40 @@ impl Edge {
                 let reason = refusal.to_string();
                 devices.note_refusal(&request.identity, kind, code, &reason, None);
             })?;
-        let sent = self.inner.runtime.spawn(async move {
+        let sent = self.scope.runtime.spawn(async move {
             devices
                 .send_once(&request.identity, request.credential, &request.events)
                 .await
         });
         sent.await.map_err(|_| Refusal::stopping())??;
-        metrics::event_received(Protocol::Https, total);
+        self.scope.metrics.event_received(Protocol::Https, total);
         Ok(())
     }
 
-    /// Checks the token of a service-side request.
-    ///
-    /// # Errors
-    /// 401003 for a token that does not fit, 401002 for a policy without the permission.
-    pub fn authorize(
+    /// Counts the refusal of a device for which no hub could be selected.
+    pub fn count_unknown_hub(protocol: Protocol, refusal: &Refusal) {
+        metrics::refused("", protocol, refusal.code());
+    }
+
+    /// As [`Edge::serving`], and counts the refusal.
+    fn for_device(&self, host: &str, protocol: Protocol) -> Result<Edge, Refusal> {
+        self.serving(host)
+            .inspect_err(|refusal| Edge::count_unknown_hub(protocol, refusal))
+    }
+
+    fn count_refusal<T>(
         &self,
-        authorization: Option<&str>,
-        resource: &[&str],
-        needed: Permissions,
-    ) -> Result<Principal, Refusal> {
-        let starting = || Refusal::new(ErrorCode::ServiceUnavailable, "the hub is starting");
-        let settings = self.inner.devices.settings().ok_or_else(starting)?;
-        let token = authorization.unwrap_or("");
-        let now = self.inner.clock.now();
-        let (policy, key) = auth::verify_policy(&settings, token, resource, needed, now)?;
-        let expires_at = SasToken::parse(token)
-            .map_err(AuthError::from)?
-            .expires_at();
-        Ok(Principal {
-            policy: policy.name.clone(),
-            permissions: policy.permissions,
-            needed,
-            key,
-            expires_at,
-        })
+        protocol: Protocol,
+        result: Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        result.inspect_err(|refusal| metrics::refused(self.hub_label(), protocol, refusal.code()))
     }
 
-    /// For how long the token of a request is still valid; zero once it has run out.
-    pub fn token_left(&self, principal: &Principal) -> Duration {
-        principal.expires_at.since(self.now())
-    }
-
-    /// As [`Edge::uphold`], for what gives its caller something new for as long as it goes on: that ends with the
-    /// token as well.
-    ///
-    /// # Errors
-    /// 401003 when the ground is gone, or the token has run out.
-    pub fn uphold_token(&self, principal: &Principal) -> Result<(), Refusal> {
-        self.uphold(principal)?;
-        if self.token_left(principal).is_zero() {
-            return Err(AuthError::Expired(principal.expires_at).into());
-        }
-        Ok(())
-    }
-
-    /// Whether a request that goes on for long may still do so: its policy has the key that signed it and
-    /// the permission that it needs. The token may have run out meanwhile: one that has an end of its own, such as an
-    /// export, comes to it.
-    ///
-    /// # Errors
-    /// 401003 when the ground is gone.
-    pub fn uphold(&self, principal: &Principal) -> Result<(), Refusal> {
-        let settings = self.inner.devices.settings();
-        let policy = settings
-            .as_ref()
-            .and_then(|settings| settings.policies.get(&principal.policy));
-        let stands = policy.is_some_and(|policy| {
-            let mut keys = policy.keys().into_iter().map(SymmetricKey::fingerprint);
-            policy.permissions.contains(principal.needed) && keys.any(|key| key == principal.key)
-        });
-        if stands {
-            return Ok(());
-        }
-        let reason = format!("the policy {} was changed or deleted", principal.policy);
-        Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason))
-    }
-
-    fn check_host(&self, host: &str) -> Result<(), Refusal> {
-        if self.is_hub(host) {
-            return Ok(());
-        }
-        // Before the cluster is formed no name is known: that passes.
-        match self.inner.devices.settings() {
-            None => Err(Refusal::new(
-                ErrorCode::ServiceUnavailable,
-                "the hub is starting",
-            )),
-            Some(_) => Err(Refusal::other_hub(host)),
+    /// Refuses requests without credentials before the registry is read, so that they cannot probe for ids.
+    fn check_credential(&self, host: &str, credential: &Credential) -> Result<(), Refusal> {
+        match credential {
+            Credential::None => Err(AuthError::Missing.into()),
+            _ => self.check_token_host(host, credential),
         }
     }
 
@@ -378,13 +354,4 @@ impl Edge {
             Ok(())
         }
     }
-}
-
-/// Who shows nothing is not told whether a device exists.
-fn check_shown(credential: &Credential) -> Result<(), Refusal> {
-    if matches!(credential, Credential::None) {
-        let reason = AuthError::Missing.to_string();
-        return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
-    }
-    Ok(())
 }

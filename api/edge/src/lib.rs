@@ -1,16 +1,19 @@
 //! A device session, whatever the protocol: the edge layer of Roost.
 //!
-//! Protocol crates turn bytes into [`ConnectRequest`]s and [`Event`](roost_model::Event)s and
-//! turn [`Refusal`]s and [`CloseReason`]s back into what their protocol can say. What a device
-//! may do is decided here and below, never in a protocol.
+//! Protocol crates turn bytes into [`ConnectRequest`]s and [`Event`](roost_model::Event)s and turn [`Refusal`]s and
+//! [`CloseReason`]s back into what their protocol can say. A device's rights are decided here and below, never in a
+//! protocol.
 
 mod edge;
 mod listen;
 mod metrics;
 mod opening;
 mod proxy;
+mod proxy_header;
 mod refusal;
+mod released;
 mod request;
+mod scope;
 mod session;
 mod setting;
 mod time_slice;
@@ -21,7 +24,8 @@ mod twin;
 pub use edge::{Edge, Principal, QueueRequest, Receive, Settle};
 pub use listen::listen;
 pub use metrics::describe;
-pub use proxy::{Arrival, ArrivalError, InvalidHeader, InvalidNetwork, Network, ProxyConfig};
+pub use proxy::{Arrival, ArrivalError, InvalidNetwork, Network, ProxyConfig};
+pub use proxy_header::InvalidHeader;
 pub use refusal::Refusal;
 pub use request::{ConnectRequest, Departure, Protocol, SendRequest};
 pub use roost_actors::{
@@ -30,4 +34,7 @@ pub use roost_actors::{
 pub use session::{Receipt, Session};
 pub use setting::{ZeroSetting, none_is_zero};
 pub use time_slice::TimeSlice;
-pub use tls::{CertificateFiles, InvalidKey, ServerTls, TlsConfig, TlsError, private_key_from};
+pub use tls::{
+    CertificateFiles, CertificateSummary, InvalidKey, ServerTls, TlsConfig, TlsError,
+    private_key_from,
+};

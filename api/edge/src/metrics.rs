@@ -1,6 +1,8 @@
-//! What the edge measures. Labels are protocols and codes, never ids.
+//! Metrics of the edge. Labels are hubs, protocols and codes, never device ids.
 
-use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
+use std::sync::OnceLock;
+
+use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 use roost_model::{ErrorCode, Timestamp};
 
 use crate::request::Protocol;
@@ -10,7 +12,7 @@ pub fn describe() {
     describe_gauge!(
         "roost_edge_connections",
         Unit::Count,
-        "attached device connections, by protocol"
+        "attached device connections, by protocol and hub"
     );
     describe_gauge!(
         "roost_edge_connections_waiting",
@@ -20,12 +22,12 @@ pub fn describe() {
     describe_counter!(
         "roost_edge_refusals_total",
         Unit::Count,
-        "connections and requests of devices that were refused, by protocol and error code"
+        "connections and requests of devices that were refused, by protocol, error code and hub"
     );
     describe_counter!(
         "roost_edge_events_total",
         Unit::Count,
-        "events (or HTTPS batches) accepted into the queue, by protocol"
+        "events (or HTTPS batches) accepted into the queue, by protocol and hub"
     );
     describe_gauge!(
         "roost_tls_certificate_not_after_seconds",
@@ -40,7 +42,7 @@ pub fn describe() {
     describe_counter!(
         "roost_edge_event_bytes_total",
         Unit::Bytes,
-        "their size as the service counts it, by protocol"
+        "their size as the service counts it, by protocol and hub"
     );
 }
 
@@ -74,24 +76,61 @@ impl Drop for Waiting {
     }
 }
 
-pub(crate) fn connected(protocol: Protocol) {
-    gauge!("roost_edge_connections", "protocol" => protocol.name()).increment(1.0);
-}
-
-pub(crate) fn disconnected(protocol: Protocol) {
-    gauge!("roost_edge_connections", "protocol" => protocol.name()).decrement(1.0);
-}
-
-pub(crate) fn refused(protocol: Protocol, code: ErrorCode) {
+/// Counts a refusal. `hub` is empty if the client named no hub of the cluster.
+pub(crate) fn refused(hub: &str, protocol: Protocol, code: ErrorCode) {
     counter!(
         "roost_edge_refusals_total",
         "protocol" => protocol.name(),
-        "code" => code.name()
+        "code" => code.name(),
+        "hub" => hub.to_owned()
     )
     .increment(1);
 }
 
-pub(crate) fn event_received(protocol: Protocol, bytes: usize) {
-    counter!("roost_edge_events_total", "protocol" => protocol.name()).increment(1);
-    counter!("roost_edge_event_bytes_total", "protocol" => protocol.name()).increment(bytes as u64);
+/// The handles of one hub's series, registered on first use: a message costs no look-up by label.
+#[derive(Debug)]
+pub(crate) struct HubMetrics {
+    hub: String,
+    connections: PerProtocol<Gauge>,
+    /// Events, and their bytes.
+    events: PerProtocol<(Counter, Counter)>,
+}
+
+type PerProtocol<T> = [OnceLock<T>; Protocol::ALL.len()];
+
+impl HubMetrics {
+    pub(crate) fn new(hub: &str) -> HubMetrics {
+        HubMetrics {
+            hub: hub.to_owned(),
+            connections: PerProtocol::default(),
+            events: PerProtocol::default(),
+        }
+    }
+
+    pub(crate) fn connected(&self, protocol: Protocol) {
+        self.connections(protocol).increment(1.0);
+    }
+
+    pub(crate) fn disconnected(&self, protocol: Protocol) {
+        self.connections(protocol).decrement(1.0);
+    }
+
+    pub(crate) fn event_received(&self, protocol: Protocol, size: usize) {
+        let (events, bytes) = self.events[protocol as usize].get_or_init(|| {
+            let (protocol, hub) = (protocol.name(), &self.hub);
+            (
+                counter!("roost_edge_events_total", "protocol" => protocol, "hub" => hub.clone()),
+                counter!("roost_edge_event_bytes_total", "protocol" => protocol, "hub" => hub.clone()),
+            )
+        });
+        events.increment(1);
+        bytes.increment(size as u64);
+    }
+
+    fn connections(&self, protocol: Protocol) -> &Gauge {
+        self.connections[protocol as usize].get_or_init(|| {
+            let hub = self.hub.clone();
+            gauge!("roost_edge_connections", "protocol" => protocol.name(), "hub" => hub)
+        })
+    }
 }

@@ -1,9 +1,9 @@
-//! What a client says first. When no TLS session comes of it, that tells why better than the TLS library does,
-//! which knows only what it did not find.
+//! Classifies the first bytes of a connection. When no TLS session comes of it, that tells why better than the TLS
+//! library does, which knows only what it did not find.
 
 mod hello;
 
-use crate::proxy::is_header;
+use crate::proxy_header::is_header;
 
 pub(crate) use hello::{Certificates, Hello};
 

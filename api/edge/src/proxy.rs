@@ -6,10 +6,9 @@
 //!                                  └ no ──► the peer's address; a header is nothing but a wrong beginning
 //! ```
 //!
-//! Whoever may send a header chooses the address that logs show, so it is read from configured addresses
-//! only, and from these it must come (HAProxy's `doc/proxy-protocol.txt`, §2).
+//! The sender of a header chooses the address that logs show, so it is accepted from configured addresses only, and
+//! required from these (HAProxy's `doc/proxy-protocol.txt`, §2).
 
-mod header;
 mod network;
 mod receive;
 
@@ -17,8 +16,6 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-pub use header::InvalidHeader;
-pub(crate) use header::is_header;
 pub use network::{InvalidNetwork, Network};
 pub use receive::{Arrival, ArrivalError};
 

@@ -9,6 +9,7 @@ use roost_model::ErrorCode;
 pub struct Refusal {
     code: ErrorCode,
     reason: String,
+    is_misdirected: bool,
 }
 
 // === impl Refusal ===
@@ -19,6 +20,7 @@ impl Refusal {
         Refusal {
             code,
             reason: reason.into(),
+            is_misdirected: false,
         }
     }
 
@@ -41,13 +43,44 @@ impl Refusal {
         Refusal::new(ErrorCode::ServiceUnavailable, "the node is stopping")
     }
 
-    pub(crate) fn other_hub(host: &str) -> Refusal {
-        let host: String = host.chars().take(128).collect();
-        Refusal::new(
-            ErrorCode::IotHubNotFound,
-            format!("there is no hub named {host:?} here"),
-        )
+    pub(crate) fn starting() -> Refusal {
+        Refusal::new(ErrorCode::ServiceUnavailable, "the hub is starting")
     }
+
+    /// Whether the client has addressed the wrong hub, or has mixed up a hub's key and the cluster key. Unlike those of
+    /// other refused credentials, such a reason helps nobody to guess, and may be shown to the client.
+    pub fn is_misdirected(&self) -> bool {
+        self.is_misdirected
+    }
+
+    pub(crate) fn misdirected(code: ErrorCode, reason: impl Into<String>) -> Refusal {
+        Refusal {
+            is_misdirected: true,
+            ..Refusal::new(code, reason)
+        }
+    }
+
+    pub(crate) fn unknown_hub(host: &str) -> Refusal {
+        let reason = format!("there is no hub named {:?} here", shortened(host));
+        Refusal::misdirected(ErrorCode::IotHubNotFound, reason)
+    }
+
+    pub(crate) fn hub_deleted() -> Refusal {
+        Refusal::misdirected(ErrorCode::IotHubNotFound, "the hub was deleted")
+    }
+
+    /// A token for the host `resource` was shown to the hub `addressed`.
+    pub(crate) fn token_of_another_hub(resource: &str, addressed: &str) -> Refusal {
+        let (resource, addressed) = (shortened(resource), shortened(addressed));
+        let reason = format!(
+            "the token is for another hub: its resource names {resource:?}, not {addressed:?}"
+        );
+        Refusal::misdirected(ErrorCode::IotHubUnauthorized, reason)
+    }
+}
+
+fn shortened(host: &str) -> String {
+    host.chars().take(128).collect()
 }
 
 impl From<HubError> for Refusal {

@@ -1,4 +1,4 @@
-//! What a protocol hands to the edge.
+//! The requests that protocols hand to the edge.
 
 use std::fmt;
 
@@ -8,11 +8,11 @@ use roost_model::{Event, Identity};
 /// A device wants to be attached.
 #[derive(Debug, Clone)]
 pub struct ConnectRequest {
-    /// Who it says it is.
+    /// The identity that the client claims.
     pub identity: Identity,
     /// The hub's name as the device wrote it.
     pub host: String,
-    /// What it brings to prove it.
+    /// The credential for that claim.
     pub credential: Credential,
     /// How it speaks.
     pub protocol: Protocol,
@@ -22,18 +22,18 @@ pub struct ConnectRequest {
     pub model_id: Option<String>,
     /// Whether it wants a fresh session.
     pub clean_session: bool,
-    /// What to say for it when its connection is lost.
+    /// The event that is stored when its connection is lost.
     pub will: Option<Event>,
 }
 
 /// Telemetry of a device that has no session.
 #[derive(Debug, Clone)]
 pub struct SendRequest {
-    /// Who it says it is.
+    /// The identity that the client claims.
     pub identity: Identity,
     /// The hub's name as the device wrote it.
     pub host: String,
-    /// What it brings to prove it.
+    /// The credential for that claim.
     pub credential: Credential,
     /// Where it comes from, for logs.
     pub peer: String,
@@ -68,6 +68,14 @@ pub enum Departure {
 // === impl Protocol ===
 
 impl Protocol {
+    pub(crate) const ALL: [Protocol; 5] = [
+        Protocol::Mqtt,
+        Protocol::MqttWebSocket,
+        Protocol::Https,
+        Protocol::Amqp,
+        Protocol::AmqpWebSocket,
+    ];
+
     /// The number under which the session table keeps it; never reused.
     pub(crate) fn code(self) -> u8 {
         match self {
@@ -81,15 +89,9 @@ impl Protocol {
 
     /// The protocol that the session table keeps under a number.
     pub fn from_code(code: u8) -> Option<Self> {
-        [
-            Protocol::Mqtt,
-            Protocol::MqttWebSocket,
-            Protocol::Https,
-            Protocol::Amqp,
-            Protocol::AmqpWebSocket,
-        ]
-        .into_iter()
-        .find(|protocol| protocol.code() == code)
+        Protocol::ALL
+            .into_iter()
+            .find(|protocol| protocol.code() == code)
     }
 
     /// A short name for logs and metric labels.

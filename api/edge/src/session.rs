@@ -6,22 +6,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
-use roost_actors::{CloseReason, Credential, Delivery, DeviceClient, SessionSlot, TroubleKind};
+use roost_actors::{CloseReason, Credential, Delivery, DeviceClient, EdgeSession, TroubleKind};
 use roost_model::{
     Channels, ConnectionEpoch, Event, Identity, Limits, LockToken, Settlement, Timestamp,
 };
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
-use crate::metrics;
 use crate::refusal::Refusal;
 use crate::request::{Departure, Protocol};
+use crate::scope::HubScope;
 
 /// An attached session. Dropping it without [`Session::detach`] counts as a lost connection.
 pub struct Session {
-    slot: Arc<SessionSlot>,
-    devices: DeviceClient,
-    runtime: Handle,
+    slot: Arc<EdgeSession>,
+    scope: Arc<HubScope>,
     protocol: Protocol,
     detached: AtomicBool,
     /// Held while subscriptions change.
@@ -37,18 +36,12 @@ pub struct Receipt(roost_actors::Receipt);
 // === impl Session ===
 
 impl Session {
-    pub(crate) fn new(
-        slot: Arc<SessionSlot>,
-        devices: DeviceClient,
-        runtime: Handle,
-        protocol: Protocol,
-    ) -> Session {
-        metrics::connected(protocol);
+    pub(crate) fn new(slot: Arc<EdgeSession>, scope: Arc<HubScope>, protocol: Protocol) -> Session {
+        scope.metrics.connected(protocol);
         let detached = AtomicBool::new(false);
         Session {
             slot,
-            devices,
-            runtime,
+            scope,
             protocol,
             detached,
             subscribing: Arc::default(),
@@ -56,9 +49,14 @@ impl Session {
         }
     }
 
-    /// Who is attached.
+    /// The attached device or module.
     pub fn identity(&self) -> &Identity {
         &self.slot.identity
+    }
+
+    /// The name of the session's hub, for the log field `hub`.
+    pub fn hub_label(&self) -> &str {
+        self.scope.name.as_str()
     }
 
     /// Orders the sessions of the identity.
@@ -89,29 +87,31 @@ impl Session {
         if size > most {
             return Err(self.too_large(size, most));
         }
-        let receipt = self.devices.send(&self.slot, event).await?;
-        metrics::event_received(self.protocol, size);
+        let receipt = self.scope.devices.send(&self.slot, event).await?;
+        self.scope.metrics.event_received(self.protocol, size);
         Ok(Receipt(receipt))
     }
 
-    /// A message that is too large, noted for who asks what is wrong with the device.
+    /// Refuses a message that is too large, and records that for the device's connection diagnostics.
     fn too_large(&self, size: usize, most: usize) -> Refusal {
         let refusal = Refusal::too_large(size, most);
         let (kind, code) = (TroubleKind::MessageRefused, refusal.code());
         let reason = refusal.to_string();
-        self.devices
+        self.scope
+            .devices
             .note_refusal(&self.slot.identity, kind, code, &reason, None);
         refusal
     }
 
     /// Gives the last refusal for this reason the name under which it stands in the log.
     pub fn name_refusal(&self, refusal: &Refusal, tracking_id: &str) {
-        self.devices
+        self.scope
+            .devices
             .name_refusal(&self.slot.identity, refusal.code(), tracking_id);
     }
 
-    /// What the identity's last connection had subscribed to and this one need not again; none when
-    /// one of both asked for a clean session (MQTT 3.1.1, 3.2.2.2).
+    /// The subscriptions taken over from the identity's last connection; none when either asked for a clean session
+    /// (MQTT 3.1.1, 3.2.2.2).
     pub fn resumed(&self) -> Option<Channels> {
         self.slot.resumed
     }
@@ -128,7 +128,7 @@ impl Session {
         let (devices, slot) = self.parts();
         // Tasks that are started one after the other need not run so.
         let turn = Arc::clone(&self.subscribing).lock_owned().await;
-        let changed = self.runtime.spawn(async move {
+        let changed = self.scope.runtime.spawn(async move {
             let _turn = turn;
             devices.subscribe(&slot, change).await
         });
@@ -137,20 +137,20 @@ impl Session {
 
     /// The time of this node.
     pub fn now(&self) -> Timestamp {
-        self.devices.now()
+        self.scope.devices.now()
     }
 
     pub(crate) fn limits(&self) -> Limits {
-        self.devices.limits()
+        self.scope.devices.limits()
     }
 
     pub(crate) fn runtime(&self) -> &Handle {
-        &self.runtime
+        &self.scope.runtime
     }
 
-    /// What a task needs that works for this session.
-    pub(crate) fn parts(&self) -> (DeviceClient, Arc<SessionSlot>) {
-        (self.devices.clone(), Arc::clone(&self.slot))
+    /// The handles for a task that works for this session.
+    pub(crate) fn parts(&self) -> (DeviceClient, Arc<EdgeSession>) {
+        (self.scope.devices.clone(), Arc::clone(&self.slot))
     }
 
     /// The next thing that the hub has for the device. Cancel-safe; for one taker at a time.
@@ -163,7 +163,8 @@ impl Session {
         drop(self.settling(lock, how));
     }
 
-    /// The same for who wants to know when it is durable. It goes on whether anybody waits or not.
+    /// As [`Session::settle`], with a future that resolves when the settlement is durable. It goes on whether anybody
+    /// waits or not.
     ///
     /// # Errors
     /// 412002 when the device does not hold the message any more, 503001 when no leader was found for so
@@ -173,8 +174,9 @@ impl Session {
         lock: LockToken,
         how: Settlement,
     ) -> impl Future<Output = Result<(), Refusal>> + use<> {
-        let (devices, slot) = (self.devices.clone(), Arc::clone(&self.slot));
+        let (devices, slot) = (self.scope.devices.clone(), Arc::clone(&self.slot));
         let settling = self
+            .scope
             .runtime
             .spawn(async move { devices.settle_for(&slot, lock, how).await });
         async move { Ok(settling.await.map_err(|_| Refusal::stopping())??) }
@@ -188,6 +190,7 @@ impl Session {
     pub async fn renew(&self, credential: Credential) -> Result<Timestamp, Refusal> {
         let (devices, slot) = self.parts();
         let renewed = self
+            .scope
             .runtime
             .spawn(async move { devices.renew(&slot, credential).await });
         Ok(renewed.await.map_err(|_| Refusal::stopping())??)
@@ -210,11 +213,12 @@ impl Session {
         if self.detached.swap(true, Ordering::AcqRel) {
             return None;
         }
-        metrics::disconnected(self.protocol);
-        let (devices, slot) = (self.devices.clone(), Arc::clone(&self.slot));
+        self.scope.metrics.disconnected(self.protocol);
+        let (devices, slot) = (self.scope.devices.clone(), Arc::clone(&self.slot));
         let lost = how == Departure::Lost;
         Some(
-            self.runtime
+            self.scope
+                .runtime
                 .spawn(async move { devices.detach(&slot, lost).await }),
         )
     }

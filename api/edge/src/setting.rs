@@ -1,4 +1,4 @@
-//! What every listener refuses to be told.
+//! Validation that the settings of all listeners share.
 
 use thiserror::Error;
 

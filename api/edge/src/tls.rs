@@ -4,11 +4,13 @@
 //!  files ──► Identity (certificate and key) ──► ServerTls ──► every listener's handshakes: the first
 //!              ▲ read again on SIGHUP, and           identity that the client can read
 //!                when a file has changed
+//!  meta state ──► HubIdentities ──► ServerTls: a hub's own identity comes first if SNI names the hub
 //!  client's certificate ──► PossessionVerifier: its key signed this handshake, nothing more
 //!                               └─► Credential::Certificate ──► the device's leader decides
 //! ```
 
 mod failure;
+mod hubs;
 mod identity;
 mod key;
 mod possession;
@@ -21,6 +23,8 @@ use std::sync::Arc;
 use rustls::ServerConfig;
 use serde::{Deserialize, Serialize};
 
+pub use self::hubs::CertificateSummary;
+pub(crate) use self::hubs::HubIdentity;
 pub use self::identity::TlsError;
 pub use self::key::{InvalidKey, private_key_from};
 pub use self::reload::ServerTls;

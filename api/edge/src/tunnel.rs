@@ -1,9 +1,9 @@
 //! WebSockets that the HTTPS listener hands to a protocol's listener on the same node.
 //!
-//! The HTTPS listener copies the bytes of a WebSocket into the protocol's Unix socket. Before the first
-//! byte of the protocol it writes `ROOST/1 <peer-address>\n`, so that logs and the session name the real peer. For a
-//! peer that showed a certificate it writes `ROOST/1 <peer-address> <length>\n` and then so many bytes:
-//! the chain in its versioned encoding.
+//! The HTTPS listener copies the bytes of a WebSocket into the protocol's Unix socket. Before the first byte of the
+//! protocol it writes `ROOST/1 <peer-address>\n`, so that logs and the session name the real peer. For a peer that
+//! showed a certificate it writes `ROOST/1 <peer-address> <length>\n` and then `length` bytes: the chain in its
+//! versioned encoding.
 
 mod listener;
 
@@ -28,7 +28,7 @@ const MAX_LINE: usize = 128;
 /// Of a blank and the length of a chain, in characters.
 const MAX_LENGTH: usize = 8;
 
-/// What goes before the bytes of a connection from `peer`, who may have shown certificates.
+/// Encodes the preface of a connection from `peer`, with its certificates if it has shown any.
 pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> {
     let mut line = line(peer);
     let Some(chain) = chain else {
@@ -54,12 +54,12 @@ fn line(peer: impl Display) -> String {
     line
 }
 
-/// Who is behind a tunnelled connection.
+/// The client behind a tunnelled connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Preface {
     /// Its address.
     pub peer: Box<str>,
-    /// What the peer showed when TLS began.
+    /// The client certificates of the TLS handshake.
     pub chain: Option<CertificateChain>,
 }
 
@@ -79,7 +79,7 @@ pub enum PrefaceError {
 // === impl Preface ===
 
 impl Preface {
-    /// What stands at the front of `source` and its length; none while it is incomplete.
+    /// The preface at the front of `source` and its length; none while it is incomplete.
     ///
     /// # Errors
     /// [`PrefaceError`] at the first byte that is wrong.
@@ -199,7 +199,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_written_can_be_read(peer in "\\PC{1,300}") {
+        fn encoding_round_trips(peer in "\\PC{1,300}") {
             let line = preface(&peer, None);
             prop_assert!(line.len() <= MAX_LINE);
             let (read, consumed) = parse(&line).unwrap().unwrap();

@@ -72,7 +72,7 @@ impl Session {
         async move { Ok(reporting.await.map_err(|_| Refusal::stopping())??) }
     }
 
-    /// Does work on so many bytes after the session's earlier work, on a blocking thread if they are many.
+    /// Runs `work` after the session's earlier work; on a blocking thread if `bytes` is large.
     async fn offload<T: Send + 'static>(
         &self,
         bytes: usize,

@@ -1,14 +1,23 @@
+//! The interface through which admin routes reach the node.
+
+use std::sync::Arc;
+
 use actix_web::web::Bytes;
 use futures::future::BoxFuture;
-use roost_cluster::BackupPart;
+use roost_cluster::{BackupPart, Hub};
 use roost_model::{NodeId, PartitionId};
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-/// What the admin routes need from the node: the cluster's roster, read and changed.
+/// The node's side of the admin routes: status, membership, upgrade and backup.
 ///
 /// The documents are the node's own; this crate passes them on as they are.
 pub trait Admin: Send + Sync {
+    /// The same administration with `status`, `compare` and `backup` about another hub than the first.
+    fn for_hub(&self, _hub: Hub) -> Option<Arc<dyn Admin>> {
+        None
+    }
+
     /// The cluster as this node sees it: nodes, groups, leaders.
     fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>>;
 

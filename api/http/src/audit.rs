@@ -1,11 +1,11 @@
-//! Who changed what: a line in the log for every request that changes the hub itself.
+//! The audit log: a line for every request that changes a hub or the cluster.
 //!
 //! ```text
 //!  dispatch ─ Record::begin ─► guard: by whom ─► handler: what the path does not say ─► a line
 //! ```
 //!
-//! All lines have the target `audit`. What devices and back ends do every day (telemetry, messages, twins, methods,
-//! checkpoints) writes none, nor does reading, but for a backup: it takes every key away.
+//! All lines have the target `audit`. Daily traffic (telemetry, messages, twins, methods, checkpoints) writes none.
+//! Neither do reads, except backups, which contain every key.
 
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest};
@@ -13,8 +13,8 @@ use roost_edge::Principal;
 
 use crate::error::{ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
-use crate::router::Match;
-use crate::routes::Answer;
+use crate::params::Params;
+use crate::respond::Answer;
 
 /// Characters of a name in a line.
 const LONGEST: usize = 256;
@@ -22,9 +22,11 @@ const LONGEST: usize = 256;
 /// A change that is asked for, as its line will tell it. It travels with the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Record {
-    what: &'static str,
+    action: &'static str,
     /// Of the identity, policy, authority, group or node.
     name: String,
+    /// None for a change of the cluster.
+    hub: Option<String>,
     /// The policy or device whose credential was accepted.
     by: Option<String>,
     peer: String,
@@ -48,8 +50,8 @@ struct Refused {
     reason: Option<String>,
 }
 
-/// What a request changes of the hub, if it does.
-fn what(method: &Method, template: &str, is_update: bool) -> Option<&'static str> {
+/// The name of the action, if the route is audited.
+fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'static str> {
     Some(match (method.as_str(), template) {
         ("POST", "/devices") => "bulk registry call",
         ("POST", "/admin/import") => "import",
@@ -68,6 +70,11 @@ fn what(method: &Method, template: &str, is_update: bool) -> Option<&'static str
         ("POST", "/admin/cluster/nodes") => "join node",
         ("DELETE", "/admin/cluster/nodes/{id}") => "remove node",
         ("POST", "/admin/cluster/upgrade") => "finish upgrade",
+        ("POST", "/admin/cluster/key") => "replace cluster key",
+        ("POST", "/admin/hubs") => "create hub",
+        ("DELETE", "/admin/hubs/{name}") => "delete hub",
+        ("PUT", "/admin/hub/certificate") => "put hub certificate",
+        ("DELETE", "/admin/hub/certificate") => "delete hub certificate",
         ("PATCH", "/admin/hub") => "change settings",
         ("PUT", "/admin/policies/{name}") => "put policy",
         ("DELETE", "/admin/policies/{name}") => "delete policy",
@@ -87,12 +94,18 @@ fn what(method: &Method, template: &str, is_update: bool) -> Option<&'static str
 
 impl Record {
     /// Notes what a request is about to change; nothing for one that changes nothing of the hub.
-    pub(crate) fn begin(request: &HttpRequest, found: &Match) -> Option<Pending> {
+    pub(crate) fn begin(
+        request: &HttpRequest,
+        method: &Method,
+        template: &str,
+        params: &Params,
+    ) -> Option<Pending> {
         let is_update = request.headers().contains_key(header::IF_MATCH);
-        let what = what(&found.route.method, found.route.template, is_update)?;
+        let action = audited_action(method, template, is_update)?;
         let record = Record {
-            what,
-            name: shortened(&found.params.joined()),
+            action,
+            name: shortened(&params.joined()),
+            hub: None,
             by: None,
             peer: peer(request),
             counts: None,
@@ -102,8 +115,8 @@ impl Record {
     }
 
     /// Notes whose credential was accepted: a policy's, or that of the device in the path.
-    pub(crate) fn is_by(request: &HttpRequest, principal: Option<&Principal>, device: &str) {
-        with(request, |record| {
+    pub(crate) fn set_caller(request: &HttpRequest, principal: Option<&Principal>, device: &str) {
+        update_record(request, |record| {
             record.by = Some(match principal {
                 Some(principal) => format!("policy {}", principal.policy),
                 None => format!("device {}", shortened(device)),
@@ -111,20 +124,25 @@ impl Record {
         });
     }
 
+    /// Notes the hub that is changed.
+    pub(crate) fn set_hub(request: &HttpRequest, hub: &str) {
+        update_record(request, |record| record.hub = Some(hub.to_owned()));
+    }
+
     /// Notes what the path does not say.
-    pub(crate) fn is_about(request: &HttpRequest, name: &str) {
-        with(request, |record| record.name = shortened(name));
+    pub(crate) fn set_subject(request: &HttpRequest, name: &str) {
+        update_record(request, |record| record.name = shortened(name));
     }
 
     /// Notes how many parts of the change were made.
-    pub(crate) fn has_counts(request: &HttpRequest, succeeded: usize, failed: usize) {
+    pub(crate) fn set_counts(request: &HttpRequest, succeeded: usize, failed: usize) {
         let (succeeded, failed) = (succeeded as u64, failed as u64);
-        with(request, |record| {
+        update_record(request, |record| {
             record.counts = Some(Counts { succeeded, failed });
         });
     }
 
-    /// Takes the record out of the request: whoever goes on when it has been answered tells the end.
+    /// Takes the record out of the request, for a task that outlives the handler and writes the line itself.
     pub(crate) fn take(request: &HttpRequest) -> Option<Record> {
         request.extensions_mut().remove()
     }
@@ -155,13 +173,14 @@ impl Record {
             result,
             by = self.by.as_deref().unwrap_or("nobody known"),
             peer = self.peer,
+            hub = self.hub.as_deref(),
             succeeded = self.counts.map(|counts| counts.succeeded),
             failed = self.counts.map(|counts| counts.failed),
             code = refused.map(|refused| refused.code.as_str()),
             tracking = refused.map(|refused| refused.tracking.as_str()),
             reason = refused.and_then(|refused| refused.reason.as_deref()).or(reason),
             "{}",
-            self.what
+            self.action
         );
     }
 }
@@ -169,7 +188,7 @@ impl Record {
 // === impl Pending ===
 
 impl Pending {
-    /// Writes the line, unless somebody has taken it over.
+    /// Writes the line, unless a task has taken the record.
     pub(crate) fn answered(self, answer: &Answer) {
         let Some(record) = Record::take(&self.0) else {
             return;
@@ -221,7 +240,7 @@ impl Refused {
     }
 }
 
-fn with(request: &HttpRequest, note: impl FnOnce(&mut Record)) {
+fn update_record(request: &HttpRequest, note: impl FnOnce(&mut Record)) {
     if let Some(record) = request.extensions_mut().get_mut() {
         note(record);
     }

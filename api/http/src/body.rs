@@ -1,3 +1,5 @@
+//! Reads request bodies within their limits.
+
 use std::time::Duration;
 
 use actix_web::http::header;
@@ -67,7 +69,7 @@ pub(crate) async fn read_json(
     Ok(body)
 }
 
-/// What `Content-Encoding` calls a body that has to be unpacked (RFC 9110, 8.4.1, and the registry that it names).
+/// The values of `Content-Encoding` for compressed bodies (RFC 9110, 8.4.1, and the registry that it names).
 const COMPRESSED: [&str; 8] = [
     "gzip",
     "x-gzip",
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn what_is_not_json_is_told_apart() {
+    async fn invalid_json_is_told_apart() {
         let put = TestRequest::put;
         let form = put().insert_header(("content-type", "application/x-www-form-urlencoded"));
         assert_eq!(json_code(form.set_payload("{}")).await, 415_000);

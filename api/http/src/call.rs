@@ -1,22 +1,27 @@
+//! A handler's view of its request: hub, caller, parameters and body.
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::HttpRequest;
 use actix_web::http::header::{HeaderMap, USER_AGENT};
 use actix_web::web::{self, Bytes};
 use roost_actors::client::HubClient;
-use roost_edge::{Edge, Principal, Refusal};
-use roost_model::{DeviceId, Identity, ModuleId, PartitionId, Permissions};
+use roost_cluster::Cluster;
+use roost_edge::{Credential, Edge, Principal, Refusal};
+use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, PartitionId, Permissions};
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
+use crate::admin::Admin;
 use crate::error::{ApiError, Code};
+use crate::params::Params;
 use crate::query::Query;
-use crate::router::Params;
 use crate::state::{HttpState, Shared};
-use crate::{aside, body, json};
+use crate::{body, headers, json, offload};
 
 /// How often a request that waits looks whether its caller may still have what comes.
-const LOOK: Duration = Duration::from_secs(5);
+const REVALIDATION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// One request on its way through its handler.
 pub(crate) struct Call {
@@ -24,13 +29,15 @@ pub(crate) struct Call {
     pub(crate) params: Params,
     /// With the parameters that the route knows, and no others.
     pub(crate) query: Query,
-    /// Who calls; none where the credential is checked further in.
+    /// The authenticated caller; none where the credential is checked further in.
     pub(crate) principal: Option<Principal>,
+    /// Pinned to the request's hub; the first hub on routes about the cluster.
+    edge: Edge,
     payload: Option<web::Payload>,
     shared: web::Data<Shared>,
 }
 
-/// Who asked for something that goes on for long.
+/// The caller of a long-running request, whose rights are revalidated while it runs.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     edge: Edge,
@@ -41,12 +48,17 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
+    /// The value of the log field `hub`.
+    pub(crate) fn hub_label(&self) -> &str {
+        self.edge.hub_label()
+    }
+
     /// Whether the caller may still have it.
     ///
     /// Errors: as when the request came, if its policy has lost the key or the right since then.
-    pub(crate) fn uphold(&self) -> Result<(), Refusal> {
+    pub(crate) fn revalidate(&self) -> Result<(), Refusal> {
         match &self.principal {
-            Some(principal) => self.edge.uphold(principal),
+            Some(principal) => self.edge.revalidate(principal),
             None => Ok(()),
         }
     }
@@ -64,9 +76,13 @@ impl Caller {
         let mut work = std::pin::pin!(work);
         loop {
             // In steps, as the clock may be set meanwhile.
-            let left = self.edge.token_left(principal).min(LOOK);
-            let done = tokio::time::timeout(left, &mut work).await;
-            self.edge.uphold_token(principal)?;
+            let left = self.edge.token_left(principal).min(REVALIDATION_INTERVAL);
+            let done = tokio::select! {
+                biased;
+                done = tokio::time::timeout(left, &mut work) => done,
+                refusal = self.edge.deleted() => return Err(refusal),
+            };
+            self.edge.revalidate_token(principal)?;
             if let Ok(done) = done {
                 return Ok(done);
             }
@@ -87,6 +103,7 @@ impl Call {
         params: Params,
         query: Query,
         principal: Option<Principal>,
+        edge: Edge,
         shared: web::Data<Shared>,
     ) -> Self {
         Call {
@@ -94,6 +111,7 @@ impl Call {
             params,
             query,
             principal,
+            edge,
             payload: Some(payload),
             shared,
         }
@@ -104,7 +122,7 @@ impl Call {
     }
 
     pub(crate) fn edge(&self) -> &Edge {
-        &self.shared.state.edge
+        &self.edge
     }
 
     pub(crate) fn caller(&self) -> Caller {
@@ -120,7 +138,51 @@ impl Call {
     }
 
     pub(crate) fn hub(&self) -> &HubClient {
-        &self.shared.state.hub
+        self.edge.client()
+    }
+
+    /// The node's administration, with the request's hub as its subject.
+    pub(crate) fn admin(&self) -> Result<Arc<dyn Admin>, ApiError> {
+        let (state, hub) = (self.state(), self.edge.unit());
+        if hub.id() == state.hub.unit().id() {
+            return Ok(Arc::clone(&state.admin));
+        }
+        let admin = state.admin.for_hub(hub.clone());
+        admin.ok_or_else(|| ApiError::new(Code::CONFLICT, "this node administers one hub only"))
+    }
+
+    /// Makes the named hub the subject of an operator's request; 404 if there is none.
+    pub(crate) fn select_hub(&mut self, name: &str) -> Result<(), ApiError> {
+        self.edge = self
+            .edge
+            .named(name)
+            .map_err(|refusal| match refusal.code() {
+                ErrorCode::IotHubNotFound => ApiError::new(Code::NOT_FOUND, refusal.to_string()),
+                _ => refusal.into(),
+            })?;
+        Ok(())
+    }
+
+    /// Runs work on the cluster's runtime, to its end even if the client goes away.
+    pub(crate) async fn on_cluster<F>(
+        &self,
+        work: impl FnOnce(Cluster) -> F,
+    ) -> Result<F::Output, ApiError>
+    where
+        F: Future<Output: Send + 'static> + Send + 'static,
+    {
+        let work = work(self.edge.unit().cluster().clone());
+        let done = self.edge.runtime().spawn(work).await;
+        done.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, "the node is stopping"))
+    }
+
+    /// The hub's name as a device wrote it. Only one hub can have a node's address as an alias, so with several hubs
+    /// `Host` does not count where a token has selected the hub.
+    pub(crate) fn device_host(&self, credential: &Credential) -> String {
+        match credential {
+            Credential::Sas(_) if self.edge.has_several_hubs() => self.edge.hub().to_string(),
+            _ => headers::host(&self.request),
+        }
     }
 
     pub(crate) fn shutdown(&self) -> &CancellationToken {
@@ -178,7 +240,7 @@ impl Call {
         let body = self.json_body().await?;
         let size = body.len();
         let document = move || read(json::read("the body", &json::text(&body)?)?);
-        aside::run(size, document).await
+        offload::run(size, document).await
     }
 
     /// Reads the body as a JSON document with parts that are passed on as they were written, once.
@@ -188,7 +250,7 @@ impl Call {
         let body = self.json_body().await?;
         let size = body.len();
         let document = move || json::read_to_pass_on("the body", &json::text(&body)?);
-        aside::run(size, document).await
+        offload::run(size, document).await
     }
 
     /// Reads the bytes of a body that is to be JSON, once.

@@ -10,29 +10,29 @@ use roost_model::x509::InvalidChain;
 use roost_model::{CertificateChain, ErrorCode};
 
 use crate::error::ApiError;
-use crate::server::TlsConnection;
+use crate::transport::TlsConnection;
 
 /// Kept with the connection.
-struct Shown(Result<CertificateChain, InvalidChain>);
+struct ClientChain(Result<CertificateChain, InvalidChain>);
 
 /// Called once for each connection, after its TLS handshake: keeps what its requests need of it.
-pub(crate) fn remember(connection: &dyn Any, data: &mut Extensions) {
+pub(crate) fn store_connection_data(connection: &dyn Any, data: &mut Extensions) {
     let Some(connection) = connection.downcast_ref::<TlsConnection>() else {
         return;
     };
     data.insert(connection.spelling());
     let (_, tls) = connection.stream.get_ref();
     if let Some(shown) = tls.peer_certificates().filter(|shown| !shown.is_empty()) {
-        data.insert(Shown(CertificateChain::new(shown)));
+        data.insert(ClientChain(CertificateChain::new(shown)));
     }
 }
 
-/// What the client of the connection showed; none when it showed nothing, or more than anybody reads.
-pub(crate) fn shown(request: &HttpRequest) -> Option<&CertificateChain> {
-    request.conn_data::<Shown>()?.0.as_ref().ok()
+/// The connection's client certificates; none if there are none, or more than the limit.
+pub(crate) fn client_chain(request: &HttpRequest) -> Option<&CertificateChain> {
+    request.conn_data::<ClientChain>()?.0.as_ref().ok()
 }
 
-/// What a device brings with a request: a token, else the certificate of its connection.
+/// A device's credential: the request's token, else the certificate of its connection.
 ///
 /// Errors: 401003 for certificates that nobody would read.
 pub(crate) fn credential(request: &HttpRequest) -> Result<Credential, ApiError> {
@@ -43,10 +43,10 @@ pub(crate) fn credential(request: &HttpRequest) -> Result<Credential, ApiError> 
         let token = value.to_str().unwrap_or_default();
         return Ok(Credential::Sas(token.to_owned()));
     }
-    match request.conn_data::<Shown>() {
+    match request.conn_data::<ClientChain>() {
         None => Ok(Credential::None),
-        Some(Shown(Ok(chain))) => Ok(Credential::Certificate(chain.clone())),
-        Some(Shown(Err(error))) => Err(ApiError::new(
+        Some(ClientChain(Ok(chain))) => Ok(Credential::Certificate(chain.clone())),
+        Some(ClientChain(Err(error))) => Err(ApiError::new(
             ErrorCode::IotHubUnauthorized,
             format!("the client certificates cannot be used: {error}"),
         )),

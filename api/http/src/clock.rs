@@ -1,3 +1,5 @@
+//! The wall clock of this crate.
+
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use roost_model::Timestamp;

@@ -1,3 +1,5 @@
+//! The `[https]` table of the configuration.
+
 use std::net::SocketAddr;
 use std::time::Duration;
 

@@ -1,20 +1,15 @@
+//! Credentials of updated identities, and of new hubs.
+
 use roost_actors::client::HubClient;
 use roost_model::limits::GENERATED_KEY_BYTES;
-use roost_model::{Authentication, Identity, SymmetricKey, SymmetricKeys};
+use roost_model::{
+    Authentication, ConnectionString, HubName, Identity, SharedAccessPolicy, SymmetricKey,
+    SymmetricKeys, default_policies,
+};
 use rustls::crypto::ring::default_provider;
 
 use crate::dto::{AuthenticationRequest, Wanted};
 use crate::error::ApiError;
-
-/// The credentials for a new identity; `None` has the hub make keys.
-pub(crate) fn for_new(
-    request: Option<AuthenticationRequest>,
-) -> Result<Option<Authentication>, ApiError> {
-    match request.map(AuthenticationRequest::wanted).transpose()? {
-        None | Some(Wanted::SasWithAnyKeys) => Ok(None),
-        Some(Wanted::Exactly(authentication)) => Ok(Some(authentication)),
-    }
-}
 
 /// The credentials for an identity that exists; `None` leaves them as they are.
 ///
@@ -48,4 +43,19 @@ fn new_key() -> Result<SymmetricKey, ApiError> {
     let drawn = random.fill(&mut bytes);
     drawn.map_err(|_| ApiError::internal("the system has no randomness to give"))?;
     SymmetricKey::from_bytes(bytes).map_err(ApiError::internal)
+}
+
+/// The policies of a new hub, with random keys.
+pub(crate) fn new_policies() -> Result<Vec<SharedAccessPolicy>, ApiError> {
+    let placeholder = new_key()?;
+    let mut policies = default_policies(|| placeholder.clone());
+    for policy in &mut policies {
+        (policy.primary, policy.secondary) = (new_key()?, new_key()?);
+    }
+    Ok(policies)
+}
+
+/// A policy's connection string, with its primary key.
+pub(crate) fn connection_string(hub: &HubName, policy: &SharedAccessPolicy) -> String {
+    ConnectionString::policy(hub.clone(), &policy.name, policy.primary.clone()).to_string()
 }

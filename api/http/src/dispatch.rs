@@ -1,32 +1,32 @@
+//! Routes a request, selects its hub, authorizes the caller and runs the handler.
+
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
-use roost_edge::Principal;
+use roost_edge::{Edge, Principal, Protocol};
 use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::certificate;
 use crate::error::ApiError;
+use crate::observe::RouteLabel;
+use crate::params::Params;
 use crate::query::Query;
-use crate::router::{self, Match, Params};
-use crate::routes::{Access, Answer, Route};
+use crate::respond::Answer;
+use crate::router::{self, Match};
+use crate::routes::{Access, Route};
 use crate::state::Shared;
-
-/// The template of the route that answered a request, for metrics and the log.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RouteLabel(pub(crate) &'static str);
-
-impl RouteLabel {
-    pub(crate) fn set(request: &HttpRequest, template: &'static str) {
-        request.extensions_mut().insert(RouteLabel(template));
-    }
-}
+use crate::{certificate, headers};
 
 /// Every request comes here: find its route, check the caller, run the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
     let found = router::find(&method(&request), request.uri().path())?;
     RouteLabel::set(&request, found.route.template);
-    let change = Record::begin(&request, &found);
+    let change = Record::begin(
+        &request,
+        &found.route.method,
+        found.route.template,
+        &found.params,
+    );
     let answer = serve(request, payload, found).await;
     if let Some(change) = change {
         change.answered(&answer);
@@ -39,15 +39,21 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         .app_data::<web::Data<Shared>>()
         .cloned()
         .ok_or_else(|| ApiError::internal("the application was built without its state"))?;
-    let principal = guard(&request, &found, &shared).await?;
-    Record::is_by(&request, principal.as_ref(), found.params.get("id"));
+    let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
+    let principal = guard(&request, &found, &edge).await?;
+    Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
     let query = query(&request, found.route)?;
     let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
-    let edge = shared.state.edge.clone();
     let params = found.params;
     let answer = handler(Call::new(
-        request, payload, params, query, principal, shared,
+        request,
+        payload,
+        params,
+        query,
+        principal,
+        edge.clone(),
+        shared,
     ))
     .await;
     if let (Some(Some(device)), Err(error)) = (device, &answer)
@@ -58,7 +64,35 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
     answer
 }
 
-/// Whom a device's route is about.
+/// The edge of the hub that the request means. It is kept with the request, for the log.
+fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge, ApiError> {
+    if matches!(access, Access::Operator | Access::Tunnel) {
+        return Ok(node.clone());
+    }
+    let host = headers::host(request);
+    let edge = match node.for_request(&host, authorization(request)) {
+        // The dialed hub refuses the device, and so counts the refusal and keeps its cause.
+        Err(refusal)
+            if access == Access::Device && refusal.code() == ErrorCode::IotHubUnauthorized =>
+        {
+            node.named(&host)?
+        }
+        Err(refusal) if access == Access::Device => {
+            Edge::count_unknown_hub(Protocol::Https, &refusal);
+            return Err(refusal.into());
+        }
+        selected => selected?,
+    };
+    Record::set_hub(request, edge.hub_label());
+    request.extensions_mut().insert(edge.clone());
+    Ok(edge)
+}
+
+fn authorization(request: &HttpRequest) -> Option<&str> {
+    request.headers().get(header::AUTHORIZATION)?.to_str().ok()
+}
+
+/// The device or module in the path of a device's route.
 fn identity(params: &Params) -> Option<Identity> {
     let device = DeviceId::parse(params.get("id")).ok()?;
     Some(match params.get("mid") {
@@ -67,7 +101,7 @@ fn identity(params: &Params) -> Option<Identity> {
     })
 }
 
-/// What the client means: the HTTP class of Java knows no PATCH, so its SDK sends a POST that says so.
+/// The effective method: the HTTP class of Java knows no PATCH, so its SDK sends a POST with an override header.
 fn method(request: &HttpRequest) -> Method {
     let meant = request.headers().get("x-http-method-override");
     let is_patch = meant.is_some_and(|meant| meant.as_bytes().eq_ignore_ascii_case(b"PATCH"));
@@ -81,7 +115,7 @@ fn method(request: &HttpRequest) -> Method {
 /// routes refuse them, as a misspelt one would change what is asked for.
 fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     if route.access == Access::Tunnel {
-        // What SDKs put there is for somebody in between.
+        // The query that SDKs send here is meant for proxies.
         return Ok(Query::default());
     }
     let query = Query::parse(request.query_string())?;
@@ -96,41 +130,38 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
 async fn guard(
     request: &HttpRequest,
     found: &Match,
-    shared: &Shared,
+    edge: &Edge,
 ) -> Result<Option<Principal>, ApiError> {
     let Some(needed) = found.route.access.permissions() else {
         return Ok(None);
     };
-    let authorization = request.headers().get(header::AUTHORIZATION);
-    let authorization = authorization.and_then(|value| value.to_str().ok());
+    let authorization = authorization(request);
     if found.route.access.is_for_edge_devices() && is_of_a_device(request, authorization) {
-        owns_modules(request, found, shared).await?;
+        owns_modules(request, found, edge).await?;
         return Ok(None);
     }
     let resource = router::resource(found.route.template, &found.params);
-    let edge = &shared.state.edge;
-    Ok(Some(edge.authorize(authorization, &resource, needed)?))
+    Ok(Some(match found.route.access {
+        Access::Operator => edge.authorize_operator(authorization, &resource, needed)?,
+        _ => edge.authorize(authorization, &resource, needed)?,
+    }))
 }
 
 /// Whether a credential is a device's own: a certificate, or a token that names no policy.
 fn is_of_a_device(request: &HttpRequest, authorization: Option<&str>) -> bool {
     match authorization.filter(|token| !token.trim().is_empty()) {
         Some(token) => SasToken::parse(token).is_ok_and(|token| token.policy().is_none()),
-        None => certificate::shown(request).is_some(),
+        None => certificate::client_chain(request).is_some(),
     }
 }
 
-async fn owns_modules(
-    request: &HttpRequest,
-    found: &Match,
-    shared: &Shared,
-) -> Result<(), ApiError> {
+async fn owns_modules(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
     let device = DeviceId::parse(found.params.get("id"));
     let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
     let credential = certificate::credential(request)?;
-    let verified = shared.state.hub.verify_module_owner(&device, credential);
+    let verified = edge.client().verify_module_owner(&device, credential);
     verified.await.map_err(|error| match error.code() {
-        // Whoever shows nothing that fits is not told whether there is such a device.
+        // One answer for both, so that a wrong credential cannot probe for device ids.
         ErrorCode::IotHubUnauthorized | ErrorCode::DeviceNotFound => {
             let text = "the credentials were not accepted";
             ApiError::new(ErrorCode::IotHubUnauthorized, text).because(error)

@@ -1,28 +1,29 @@
 //! The JSON documents of the routes, one per file.
 //!
-//! Requests are read by [`json`](crate::json), which refuses members that are not known. What SDKs send back as they
-//! got it is passed over, and stands in `beside`. Values that are used are checked strictly.
+//! Requests are read by [`json`](crate::json), which refuses members that are not known. Read-only members that SDKs
+//! send back are ignored, and listed in `extra_members`. Values that are used are checked strictly.
 
 mod authentication;
 mod authentication_request;
 mod authority;
-mod beside;
 mod bulk_result;
 mod capabilities;
 mod checkpoint;
 mod checkpoint_request;
+mod cluster_key;
 mod connection;
 mod consumer_group;
 mod device;
 mod device_request;
 mod enqueued;
-mod error_body;
 mod event;
 mod event_page;
 mod event_stream;
 mod export_line;
+mod extra_members;
 mod feedback;
 mod hub;
+mod hub_certificate;
 mod import_mode;
 mod import_report;
 mod import_request;
@@ -32,6 +33,7 @@ mod method_answer;
 mod method_request;
 mod module;
 mod module_request;
+mod new_hub;
 mod policy;
 mod policy_request;
 mod purge;
@@ -44,26 +46,28 @@ mod twin_document;
 mod twin_request;
 mod waiting_message;
 
+pub(crate) use crate::error::ErrorBody;
 pub(crate) use authentication::AuthenticationDocument;
 pub(crate) use authentication_request::{AuthenticationRequest, Wanted};
 pub(crate) use authority::AuthorityDocument;
-pub(crate) use beside::{Beside, beside};
 pub(crate) use bulk_result::{BulkError, BulkResult, LineName};
 pub(crate) use capabilities::Capabilities;
 pub(crate) use checkpoint::CheckpointDocument;
 pub(crate) use checkpoint_request::CheckpointRequest;
+pub(crate) use cluster_key::ClusterKeyDocument;
 pub(crate) use connection::ConnectionDocument;
 pub(crate) use consumer_group::ConsumerGroupDocument;
 pub(crate) use device::DeviceDocument;
 pub(crate) use device_request::{DeviceFields, DeviceRequest};
 pub(crate) use enqueued::EnqueuedDocument;
-pub(crate) use error_body::ErrorBody;
 pub(crate) use event::EventDocument;
 pub(crate) use event_page::EventPageDocument;
 pub(crate) use event_stream::{EventStreamDocument, PartitionDocument};
 pub(crate) use export_line::{Contents, ExportLine};
+pub(crate) use extra_members::{ExtraMembers, extra_members};
 pub(crate) use feedback::FeedbackDocument;
 pub(crate) use hub::HubSchema;
+pub(crate) use hub_certificate::{HubCertificateDocument, HubCertificateRequest};
 pub(crate) use import_mode::ImportMode;
 pub(crate) use import_report::ImportReport;
 pub(crate) use import_request::ImportRequest;
@@ -73,6 +77,7 @@ pub(crate) use method_answer::MethodAnswerDocument;
 pub(crate) use method_request::MethodRequest;
 pub(crate) use module::ModuleDocument;
 pub(crate) use module_request::ModuleRequest;
+pub(crate) use new_hub::{CreatedHubDocument, NewHubRequest};
 pub(crate) use policy::PolicyDocument;
 pub(crate) use policy_request::PolicyRequest;
 pub(crate) use purge::PurgeDocument;

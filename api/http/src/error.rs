@@ -5,6 +5,7 @@
 //! `errorCode` is the number (Java), the header `iothub-errorcode` repeats the name (C# compares
 //! them), and `Content-Type` is always there (Node's own tests read it).
 
+mod body;
 mod code;
 mod from_lower;
 mod tracking;
@@ -16,9 +17,9 @@ use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpResponse, ResponseError};
 use roost_model::ErrorCode;
 
+pub(crate) use self::body::ErrorBody;
 pub(crate) use self::code::Code;
 pub(crate) use self::tracking::Tracking;
-use crate::dto::ErrorBody;
 
 pub(crate) const ERROR_CODE_HEADER: HeaderName = HeaderName::from_static("iothub-errorcode");
 pub(crate) const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-ms-request-id");

@@ -11,12 +11,12 @@ use tokio::sync::mpsc;
 use crate::call::Caller;
 use crate::dto::{Contents, ExportLine};
 use crate::error::ApiError;
-use crate::{aside, metrics};
+use crate::{metrics, offload};
 
 /// Pieces of the answer that wait for the socket.
 const PIECES: usize = 4;
 
-/// What a line has without a twin, or about so much.
+/// Estimated bytes of a line without a twin.
 const RECORD_BYTES: usize = 512;
 
 /// Starts an export; gives the answer's body.
@@ -43,7 +43,7 @@ async fn run(
     pieces: mpsc::Sender<Result<Bytes, ApiError>>,
 ) {
     loop {
-        let piece = match caller.uphold() {
+        let piece = match caller.revalidate() {
             Ok(()) => next(&mut exporter, contents).await,
             Err(refusal) => Err(refusal.into()),
         };
@@ -52,7 +52,8 @@ async fn run(
         };
         let over = piece.is_err();
         if let Err(error) = &piece {
-            tracing::warn!(tracking = error.tracking().id(), reason = %error, "an export ended early");
+            let hub = caller.hub_label();
+            tracing::warn!(hub, tracking = error.tracking().id(), reason = %error, "an export ended early");
         }
         // The client may have gone.
         if pieces.send(piece).await.is_err() || over {
@@ -73,7 +74,7 @@ async fn next(exporter: &mut Exporter, contents: Contents) -> Result<Option<Byte
             .map(Bytes::from)
             .map_err(ApiError::internal)
     };
-    aside::run(size, lines).await.map(Some)
+    offload::run(size, lines).await.map(Some)
 }
 
 /// The lines of `devices.txt` for these identities, with keys and twins.

@@ -1,3 +1,5 @@
+//! Resolves the consumer group that a request names.
+
 use roost_actors::client::HubClient;
 use roost_model::limits::{DEFAULT_CONSUMER_GROUP, MAX_CONSUMER_GROUP_CHARS};
 

@@ -1,3 +1,5 @@
+//! Reads the request headers that several routes use.
+
 use actix_web::HttpRequest;
 use actix_web::http::header::{self, HeaderMap, HeaderName};
 use roost_model::{DeviceId, ETag, Precondition, SequenceNumber};

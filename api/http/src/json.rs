@@ -7,7 +7,7 @@
 //!                  any other one, or the same one twice ───────► refused by its name
 //! ```
 //!
-//! What users name themselves, as tags and desired properties, has any names.
+//! User-defined objects, such as tags and desired properties, may have any names.
 
 mod members;
 mod names;

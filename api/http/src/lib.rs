@@ -10,7 +10,6 @@
 //! Every refusal is an `ApiError`, and takes its form in `error`, nowhere else.
 
 mod admin;
-mod aside;
 mod audit;
 mod body;
 mod call;
@@ -29,7 +28,9 @@ mod json;
 mod message;
 pub mod metrics;
 mod observe;
+mod offload;
 mod openapi;
+mod params;
 mod probes;
 mod query;
 mod reading;
@@ -43,6 +44,7 @@ mod sse;
 mod state;
 #[cfg(test)]
 mod testing;
+mod transport;
 mod tunnel;
 
 pub use admin::{Admin, AdminError};

@@ -1,5 +1,4 @@
-//! What a device sends over HTTPS: one message as headers and a raw body, or a batch as JSON; and what
-//! is sent to a device.
+//! Messages over HTTPS: from a device, one as headers and a raw body or a batch as JSON; and those to a device.
 
 mod batch;
 mod devicebound;

@@ -1,4 +1,4 @@
-//! What this crate counts. Labels hold route templates, never an id.
+//! Metrics of the HTTPS listener. Labels hold route templates, never an id.
 
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Middleware for the metrics and log lines of requests.
+
 use std::time::Instant;
 
 use actix_web::body::{BoxBody, EitherBody, MessageBody};
@@ -5,12 +7,12 @@ use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::{Method, StatusCode};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, ResponseError};
+use roost_edge::Edge;
 
-use crate::dispatch::RouteLabel;
 use crate::error::{ApiError, Code};
 use crate::headers::peer;
 use crate::metrics;
-use crate::server::connection;
+use crate::transport::connection;
 
 /// Characters of a path in the log: enough for two ids with every character encoded.
 const LOGGED_PATH: usize = 1_000;
@@ -18,6 +20,16 @@ const LOGGED_PATH: usize = 1_000;
 /// Marks an answer whose error status is its content, not a refusal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Expected;
+
+/// The template of the route that answered a request, for metrics and the log.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RouteLabel(pub(crate) &'static str);
+
+impl RouteLabel {
+    pub(crate) fn set(request: &HttpRequest, template: &'static str) {
+        request.extensions_mut().insert(RouteLabel(template));
+    }
+}
 
 /// Around every request: counts it, logs a refusal, and gives a refusal that the framework itself
 /// made (and that no client could read) the form of all others.
@@ -66,10 +78,12 @@ fn log(request: &HttpRequest, status: StatusCode, error: &ApiError) {
     let (peer, method, path) = (peer(request), request.method(), request.path());
     let path: String = path.chars().take(LOGGED_PATH).collect();
     let (code, tracking) = (error.code().number, error.tracking().id());
+    let extensions = request.extensions();
+    let hub = extensions.get::<Edge>().map(Edge::hub_label);
     if status.is_server_error() {
-        tracing::warn!(peer, %method, path, code, tracking, reason = %error, "request failed");
+        tracing::warn!(hub, peer, %method, path, code, tracking, reason = %error, "request failed");
     } else {
-        tracing::info!(peer, %method, path, code, tracking, reason = %error, "request refused");
+        tracing::info!(hub, peer, %method, path, code, tracking, reason = %error, "request refused");
     }
 }
 

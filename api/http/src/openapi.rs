@@ -1,3 +1,5 @@
+//! Generates `docs/openapi.json` from the handlers and the route table.
+
 use actix_web::http::StatusCode;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
@@ -33,8 +35,8 @@ pub fn openapi() -> String {
         (name = "device", description = "What a device calls, with its own credential"),
         (name = "events", description = "Roost's own: the event stream for back ends without \
             AMQP: ServiceConnect"),
-        (name = "admin", description = "Roost's own: the cluster and its hub: every permission, as \
-            the policy iothubowner has"),
+        (name = "admin", description = "Roost's own: a hub: every permission, as the policy \
+            iothubowner has; the cluster: the cluster key"),
     ),
     modifiers(&Security, &Permissions, &Descriptions),
     paths(
@@ -60,12 +62,14 @@ pub fn openapi() -> String {
         route::consumer_group::get, route::consumer_group::put, route::consumer_group::delete,
         route::checkpoint::get, route::checkpoint::put,
         route::cluster::status, route::cluster::compare, route::cluster::join,
-        route::cluster::remove, route::cluster::upgrade,
+        route::cluster::remove, route::cluster::upgrade, route::cluster::replace_key,
+        route::hubs::list, route::hubs::create, route::hubs::delete,
+        route::hub_certificate::get, route::hub_certificate::put, route::hub_certificate::delete,
         route::hub::get, route::hub::patch,
         route::policy::list, route::policy::get, route::policy::put, route::policy::delete,
         route::policy::regenerate,
         route::authority::list, route::authority::get, route::authority::put,
-        route::authority::delete, route::authority::ask, route::authority::verify,
+        route::authority::delete, route::authority::new_code, route::authority::verify,
         route::authority::put_crl,
         route::web_socket::open,
         route::web_socket::open_for_readers,
@@ -86,6 +90,12 @@ impl Modify for Security {
             "SharedAccessSignature",
             SecurityScheme::ApiKey(ApiKey::Header(key)),
         );
+        let key = ApiKeyValue::with_description(
+            "Authorization",
+            "A shared access signature with skn=clusteroperator, signed with the cluster key. Once that key \
+             exists, operations that name this scheme accept no other",
+        );
+        components.add_security_scheme("ClusterKey", SecurityScheme::ApiKey(ApiKey::Header(key)));
         let description = "A device's certificate, as its identity's record asks for it";
         components.add_security_scheme(
             "ClientCertificate",
@@ -98,8 +108,8 @@ impl Modify for Security {
     }
 }
 
-/// What the table of routes asks of a caller, as roles beside the scheme (OpenAPI 3.1, "Security
-/// Requirement Object"): the page says what the guard does, and its diff shows when that changes.
+/// Adds the permissions of the route table as roles beside the scheme (OpenAPI 3.1, "Security Requirement Object"),
+/// so that the document's diff shows when the guard changes.
 struct Permissions;
 
 impl Modify for Permissions {
@@ -129,6 +139,14 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
         let certificate = SecurityRequirement::new("ClientCertificate", [""; 0]);
         vec![signature(&["DeviceConnect"]), certificate]
     };
+    let owner = || {
+        signature(&[
+            "RegistryRead",
+            "RegistryWrite",
+            "ServiceConnect",
+            "DeviceConnect",
+        ])
+    };
     match access {
         Access::RegistryRead => vec![signature(&["RegistryRead"])],
         Access::RegistryWrite => vec![signature(&["RegistryWrite"])],
@@ -136,12 +154,9 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
         Access::ModulesRead => [vec![signature(&["RegistryRead"])], device()].concat(),
         Access::ModulesWrite => [vec![signature(&["RegistryWrite"])], device()].concat(),
         Access::ServiceConnect => vec![signature(&["ServiceConnect"])],
-        Access::Owner => vec![signature(&[
-            "RegistryRead",
-            "RegistryWrite",
-            "ServiceConnect",
-            "DeviceConnect",
-        ])],
+        Access::Owner => vec![owner()],
+        // The owner only until there is a cluster key.
+        Access::Operator => vec![owner(), SecurityRequirement::new("ClusterKey", [""; 0])],
         Access::Device => device(),
         Access::Tunnel => vec![SecurityRequirement::default()],
     }

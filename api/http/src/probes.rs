@@ -10,14 +10,13 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
-use crate::dispatch::RouteLabel;
 use crate::error::{ApiError, Code};
-use crate::respond;
-use crate::routes::Answer;
+use crate::observe::RouteLabel;
+use crate::respond::{self, Answer};
 use crate::server::{Launch, ServerHandle, StartError, launch};
 use crate::{HttpConfig, observe};
 
-/// What the probes show.
+/// The sources of the probes' answers.
 #[derive(Clone)]
 pub struct Probes {
     /// Renders the metrics in the text format of Prometheus.

@@ -1,3 +1,5 @@
+//! Parses and validates query strings.
+
 use percent_encoding::percent_decode_str;
 use roost_model::nearest::{Reach, nearest};
 

@@ -1,3 +1,5 @@
+//! A reader's position in a partition, and the pages from there.
+
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
@@ -16,7 +18,7 @@ const MAX_EVENTS: u64 = 1000;
 const MAX_WAIT_SECONDS: u64 = 60;
 /// Between an early answer without events and the next question.
 const PAUSE: Duration = Duration::from_millis(50);
-/// What a name may have unescaped in a query.
+/// The characters that are escaped in a query: all but the unreserved ones.
 const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -107,12 +109,12 @@ pub(crate) async fn resolve(
     })
 }
 
-/// What a page has.
+/// How far a page must reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
     /// All that was acknowledged before it was asked for.
     Acknowledged,
-    /// What a replica has got at the moment: enough to read on in a stream.
+    /// The events that a replica has at the moment: enough to read on in a stream.
     Here,
 }
 

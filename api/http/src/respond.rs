@@ -1,25 +1,29 @@
+//! Builds the responses of handlers.
+
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use actix_web::http::header;
 use serde::Serialize;
 
-use crate::aside;
 use crate::error::{ApiError, ERROR_CODE_HEADER, JSON, REQUEST_ID_HEADER};
 use crate::observe::Expected;
-use crate::routes::Answer;
+use crate::offload;
+
+/// The result of a handler.
+pub(crate) type Answer = Result<HttpResponse, ApiError>;
 
 /// 200 with a document.
 pub(crate) fn document(document: &impl Serialize) -> Answer {
     with_status(StatusCode::OK, document)
 }
 
-/// 200 with a document that `make` gives, of about so many bytes: long ones are made aside.
+/// 200 with a document that `make` gives, of about `bytes`: long ones are made on a blocking thread.
 pub(crate) async fn long_document<T: Serialize>(
     bytes: usize,
     make: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
 ) -> Answer {
     let text = move || serde_json::to_vec(&make()?).map_err(ApiError::internal);
-    Ok(json(aside::run(bytes, text).await?))
+    Ok(json(offload::run(bytes, text).await?))
 }
 
 /// 200 with a document as it was written.

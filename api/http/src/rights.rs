@@ -1,4 +1,4 @@
-//! What a registry operation needs besides RegistryWrite.
+//! The permissions that a registry operation needs besides RegistryWrite.
 
 use roost_actors::PutMode;
 use roost_actors::client::BulkOperation;
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn twins_are_changed_by_who_may_change_them_elsewhere() {
+    fn changing_a_twin_needs_the_same_right_as_elsewhere() {
         for line in [
             r#"{"id":"d","importMode":"updateTwin","tags":{"a":1}}"#,
             r#"{"id":"d","importMode":"updateTwin"}"#,

@@ -14,6 +14,8 @@ pub(crate) mod event_page;
 pub(crate) mod event_stream;
 pub(crate) mod feedback;
 pub(crate) mod hub;
+pub(crate) mod hub_certificate;
+pub(crate) mod hubs;
 pub(crate) mod keys;
 pub(crate) mod method;
 pub(crate) mod module;

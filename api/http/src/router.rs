@@ -11,6 +11,7 @@ use actix_web::http::Method;
 use percent_encoding::percent_decode_str;
 
 use crate::error::{ApiError, Code};
+use crate::params::Params;
 use crate::routes::{ROUTES, Route};
 
 /// A route and the values of the parameters in its path.
@@ -18,24 +19,6 @@ use crate::routes::{ROUTES, Route};
 pub(crate) struct Match {
     pub(crate) route: &'static Route,
     pub(crate) params: Params,
-}
-
-/// Decoded path parameters, by the name between the braces of the template.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Params(Vec<(&'static str, String)>);
-
-impl Params {
-    /// The empty text when the template has no such parameter, which no parser of an id accepts.
-    pub(crate) fn get(&self, name: &str) -> &str {
-        let found = self.0.iter().find(|(given, _)| *given == name);
-        found.map_or("", |(_, value)| value.as_str())
-    }
-
-    /// All values, with slashes between them.
-    pub(crate) fn joined(&self) -> String {
-        let values: Vec<_> = self.0.iter().map(|(_, value)| value.as_str()).collect();
-        values.join("/")
-    }
 }
 
 /// Finds the route; 404 for a path nobody serves, 405 with the allowed methods for a wrong method.

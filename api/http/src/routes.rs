@@ -2,20 +2,17 @@
 //! has. The guard reads this table and nothing else, so a route cannot be reached without its line
 //! here.
 
-use actix_web::HttpResponse;
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
 use roost_model::Permissions;
 
 use crate::call::Call;
-use crate::error::ApiError;
+use crate::respond::Answer;
 use crate::route::{
     authority, backup, bulk, checkpoint, cluster, connection, consumer_group, device, device_queue,
-    devicebound, event_page, event_stream, feedback, hub, keys, method, module, policy, statistics,
-    telemetry, transfer, twin, twin_query, web_socket,
+    devicebound, event_page, event_stream, feedback, hub, hub_certificate, hubs, keys, method,
+    module, policy, statistics, telemetry, transfer, twin, twin_query, web_socket,
 };
-
-pub(crate) type Answer = Result<HttpResponse, ApiError>;
 
 /// One line of the table.
 pub(crate) struct Route {
@@ -57,7 +54,7 @@ impl std::fmt::Debug for Route {
     }
 }
 
-/// Who may call a route.
+/// The right that a route requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
     /// A shared access policy with RegistryRead.
@@ -72,6 +69,8 @@ pub(crate) enum Access {
     ServiceConnect,
     /// A shared access policy with every permission, as `iothubowner` has.
     Owner,
+    /// The cluster key; until there is one, the owner of the only hub.
+    Operator,
     /// The device itself; the edge checks the credential where the identity lives.
     Device,
     /// Anyone: the protocol inside the WebSocket carries the credential.
@@ -85,7 +84,7 @@ impl Access {
             Access::RegistryRead | Access::ModulesRead => Some(Permissions::REGISTRY_READ),
             Access::RegistryWrite | Access::ModulesWrite => Some(Permissions::REGISTRY_WRITE),
             Access::ServiceConnect => Some(Permissions::SERVICE_CONNECT),
-            Access::Owner => Some(
+            Access::Owner | Access::Operator => Some(
                 Permissions::REGISTRY_READ
                     .union(Permissions::REGISTRY_WRITE)
                     .union(Permissions::SERVICE_CONNECT)
@@ -115,7 +114,7 @@ macro_rules! routes {
 }
 
 #[rustfmt::skip]
-pub(crate) static ROUTES: [Route; 71] = routes! {
+pub(crate) static ROUTES: [Route; 78] = routes! {
     GET    "/devices"                                  RegistryRead   => device::list
         ["top"],
     POST   "/devices"                                  RegistryWrite  => bulk::post,
@@ -181,13 +180,22 @@ pub(crate) static ROUTES: [Route; 71] = routes! {
     GET    "/admin/backup/partitions/{p}/rows"         Owner          => backup::rows,
     GET    "/admin/backup/partitions/{p}/events"       Owner          => backup::events
         ["from" "to"],
-    GET    "/admin/cluster"                            Owner          => cluster::status,
-    GET    "/admin/cluster/partitions/{p}/checksums"   Owner          => cluster::compare,
-    POST   "/admin/cluster/nodes"                      Owner          => cluster::join,
-    DELETE "/admin/cluster/nodes/{id}"                 Owner          => cluster::remove,
-    POST   "/admin/cluster/upgrade"                    Owner          => cluster::upgrade,
+    GET    "/admin/cluster"                            Operator       => cluster::status
+        ["hub"],
+    GET    "/admin/cluster/partitions/{p}/checksums"   Operator       => cluster::compare
+        ["hub"],
+    POST   "/admin/cluster/nodes"                      Operator       => cluster::join,
+    DELETE "/admin/cluster/nodes/{id}"                 Operator       => cluster::remove,
+    POST   "/admin/cluster/upgrade"                    Operator       => cluster::upgrade,
+    POST   "/admin/cluster/key"                        Operator       => cluster::replace_key,
+    GET    "/admin/hubs"                               Operator       => hubs::list,
+    POST   "/admin/hubs"                               Operator       => hubs::create,
+    DELETE "/admin/hubs/{name}"                        Operator       => hubs::delete,
     GET    "/admin/hub"                                Owner          => hub::get,
     PATCH  "/admin/hub"                                Owner          => hub::patch,
+    GET    "/admin/hub/certificate"                    Owner          => hub_certificate::get,
+    PUT    "/admin/hub/certificate"                    Owner          => hub_certificate::put,
+    DELETE "/admin/hub/certificate"                    Owner          => hub_certificate::delete,
     GET    "/admin/policies"                           Owner          => policy::list,
     GET    "/admin/policies/{name}"                    Owner          => policy::get,
     PUT    "/admin/policies/{name}"                    Owner          => policy::put,
@@ -199,7 +207,7 @@ pub(crate) static ROUTES: [Route; 71] = routes! {
     PUT    "/admin/certificates/{name}"                Owner          => authority::put,
     DELETE "/admin/certificates/{name}"                Owner          => authority::delete,
     POST   "/admin/certificates/{name}/verification-code"
-                                                       Owner          => authority::ask,
+                                                       Owner          => authority::new_code,
     POST   "/admin/certificates/{name}/verify"         Owner          => authority::verify,
     PUT    "/admin/certificates/{name}/crl"            Owner          => authority::put_crl,
     GET    "/$iothub/websocket"                        Tunnel         => web_socket::open,

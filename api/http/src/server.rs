@@ -1,10 +1,7 @@
 //! Starting the listeners, each in a thread of its own with the runtime that actix-web wants.
 
-pub(crate) mod connection;
 mod front;
 mod launch;
-mod spelling;
-mod stream;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,8 +13,6 @@ use tokio_util::sync::CancellationToken;
 
 pub use launch::ServerHandle;
 pub(crate) use launch::{Launch, launch};
-pub(crate) use spelling::Spelling;
-pub(crate) use stream::TlsConnection;
 
 use crate::body::BodyLimits;
 use crate::dispatch::dispatch;
@@ -58,7 +53,7 @@ pub fn serve(
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, StartError> {
     // WebSockets stay until their protocols end them
-    let drain = config.drain + state.edge.longest_turn();
+    let drain = config.drain + state.edge.longest_drain_delay();
     let proxies = state.edge.proxies().clone();
     let shared = web::Data::new(Shared {
         state,

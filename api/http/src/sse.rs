@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 use crate::call::Caller;
 use crate::dto::EventDocument;
 use crate::error::ApiError;
-use crate::{aside, metrics, reading};
+use crate::{metrics, offload, reading};
 
-/// A comment goes out when nothing else did for so long: proxies drop silent connections.
+/// The idle time after which a comment is sent: proxies drop silent connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// Between attempts while the partition has no leader.
 const RETRY: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Reads on in one partition until told to stop.
 pub(crate) struct EventSource {
     hub: HubClient,
-    /// Who may have events until its token runs out.
+    /// The reader, whose stream ends with its token.
     caller: Caller,
     partition: PartitionId,
     from: ReadFrom,
@@ -123,7 +123,7 @@ impl EventSource {
             });
             Ok((text, damaged))
         };
-        match aside::run(size, written).await {
+        match offload::run(size, written).await {
             Ok((text, None)) => text,
             Ok((text, Some(damage))) => text + &self.end(&ApiError::internal(damage)),
             Err(error) => self.end(&error),
@@ -142,10 +142,11 @@ impl EventSource {
     fn end(&mut self, error: &ApiError) -> String {
         self.state = State::Ended;
         let (partition, tracking) = (self.partition.get(), error.tracking().id());
+        let hub = self.caller.hub_label();
         if error.code().status().is_server_error() {
-            tracing::warn!(partition, tracking, reason = %error, "event stream ended");
+            tracing::warn!(hub, partition, tracking, reason = %error, "event stream ended");
         } else {
-            tracing::info!(partition, tracking, reason = %error, "event stream ended");
+            tracing::info!(hub, partition, tracking, reason = %error, "event stream ended");
         }
         format!("event: error\ndata: {}\n\n", error.body().to_json())
     }

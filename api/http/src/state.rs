@@ -1,3 +1,5 @@
+//! The state that all requests share.
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -8,12 +10,12 @@ use tokio_util::sync::CancellationToken;
 use crate::body::BodyLimits;
 use crate::{Admin, WebSocketTunnels};
 
-/// What the routes work on.
+/// The services behind the routes.
 #[derive(Clone)]
 pub struct HttpState {
     /// Device sessions and the check of credentials.
     pub edge: Edge,
-    /// Registry and event stream.
+    /// The hub that `admin` is about. Requests get the client of their own hub from `edge`.
     pub hub: HubClient,
     /// The cluster's roster.
     pub admin: Arc<dyn Admin>,

@@ -4,10 +4,10 @@
 //! device ==TLS, WebSocket==> this listener --Unix socket--> protocol listener of the same node
 //! ```
 //!
-//! The local stream starts with `ROOST/1 <peer address>\n`, or, when the device showed a certificate,
-//! with `ROOST/1 <peer address> <length>\n` and so many bytes of encoded certificates; after it come the
-//! bytes of the binary messages, whose borders mean nothing. Nothing is buffered beyond one frame towards the hub and
-//! 32 messages towards the device: whoever does not read stops the other side.
+//! The local stream starts with `ROOST/1 <peer address>\n`, or, when the device showed a certificate, with `ROOST/1
+//! <peer address> <length>\n` and `length` bytes of encoded certificates; after it come the bytes of the binary
+//! messages, whose boundaries mean nothing. Nothing is buffered beyond one frame towards the hub and 32 messages
+//! towards the device: a side that does not read exerts back-pressure on the other.
 
 mod bridge;
 mod registry;
@@ -27,7 +27,7 @@ use crate::certificate;
 use crate::error::{ApiError, Code};
 use crate::headers::peer;
 use crate::metrics;
-use crate::routes::Answer;
+use crate::respond::Answer;
 
 /// Bytes of the largest frame, unless messages may be larger. SDKs put one MQTT packet into one frame.
 const MAX_FRAME: usize = 512 * 1024;
@@ -65,8 +65,8 @@ pub(crate) async fn open(
         .because(reason)
     };
     let mut local = UnixStream::connect(socket).await.map_err(unavailable)?;
-    // Who the device is, as far as this listener can tell.
-    let preface = preface(peer(request), certificate::shown(request));
+    // The device's address and certificates.
+    let preface = preface(peer(request), certificate::client_chain(request));
     local.write_all(&preface).await.map_err(unavailable)?;
     let messages = messages.max_frame_size(MAX_FRAME.max(longest_message + AROUND_MESSAGE));
     let open = metrics::tunnel_opened();

@@ -1,4 +1,4 @@
-//! What a device of the Azure SDKs puts into CONNECT and PUBLISH: for clients, tests and simulators.
+//! The fields of CONNECT and PUBLISH as the Azure SDKs write them: for clients, tests and simulators.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_model::{Identity, SymmetricKey, Timestamp};
@@ -10,7 +10,7 @@ pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-/// What the SDKs write today; the hub does not look at it.
+/// The version that the SDKs write today; the hub ignores it.
 const API_VERSION: &str = "2021-04-12";
 
 /// User name of CONNECT: `{host}/{client id}/?api-version=…`. The client id is `identity` as text.

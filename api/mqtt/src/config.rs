@@ -1,3 +1,5 @@
+//! The `[mqtt]` table of the configuration.
+
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;

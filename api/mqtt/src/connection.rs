@@ -1,11 +1,12 @@
 //! One attached session and its end.
 
+mod open_messages;
+pub(crate) mod open_methods;
+mod worker;
+
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
-use std::future::Future;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Context;
 
 use ntex::io::IoRef;
 use ntex::time::{Millis, timeout};
@@ -18,18 +19,16 @@ use roost_edge::{Departure, Session};
 use roost_model::Identity;
 use tokio::sync::Mutex;
 
-use crate::deliver::deliver;
-use crate::devicebound::OpenMessages;
 use crate::error::{Ending, PacketError};
-use crate::method::OpenMethods;
-use crate::server::{Slot, Worker};
 use crate::subscriptions::Subscriptions;
 use crate::username::is_node_sdk;
+use open_messages::OpenMessages;
+use open_methods::OpenMethods;
+pub(crate) use worker::Worker;
 
-/// Time that messages which were read already get to enter the hub's queue when their session ends:
-/// so many times so long.
-const HAND_OVER_TRIES: u32 = 50;
-const HAND_OVER_TRY: Millis = Millis(100);
+/// When a session ends, messages that were read get 50 × 100 ms at most to enter the hub's queue.
+const QUEUE_WAIT_TRIES: u32 = 50;
+const QUEUE_WAIT_STEP: Millis = Millis(100);
 
 /// State of a session; the framework hands it to every packet handler.
 pub(crate) struct Connection {
@@ -37,7 +36,7 @@ pub(crate) struct Connection {
     pub session: Session,
     pub peer: Rc<str>,
     pub sink: MqttSink,
-    /// What the client has subscribed to.
+    /// The client's subscriptions.
     pub subscriptions: Subscriptions,
     /// Methods that the client has been asked to do.
     pub methods: OpenMethods,
@@ -57,11 +56,11 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) fn new(
+    pub(crate) fn new<State>(
         worker: Rc<Worker>,
         session: Session,
         peer: Rc<str>,
-        connect: &v3::Connect<Rc<Slot>>,
+        connect: &v3::Connect<State>,
     ) -> Self {
         let subscriptions = Subscriptions::new(session.resumed().unwrap_or_default());
         let username = connect.packet().username.as_deref().unwrap_or_default();
@@ -121,9 +120,9 @@ impl Connection {
     }
 
     /// Waits until the messages that were read are in the hub's queue.
-    pub(crate) async fn hand_over(&self) {
-        for _ in 0..HAND_OVER_TRIES {
-            let queued = timeout(HAND_OVER_TRY, self.order.lock()).await.is_ok();
+    pub(crate) async fn await_queued(&self) {
+        for _ in 0..QUEUE_WAIT_TRIES {
+            let queued = timeout(QUEUE_WAIT_STEP, self.order.lock()).await.is_ok();
             // a payload that is still incomplete now never will be
             if queued || self.reading.get() {
                 return;
@@ -133,7 +132,7 @@ impl Connection {
 
     /// Lets the hub know that the session is over. Runs once, before the socket is torn down.
     async fn finish(&self) {
-        self.hand_over().await;
+        self.await_queued().await;
         let ending = self
             .ending
             .borrow_mut()
@@ -146,14 +145,15 @@ impl Connection {
         };
         self.worker.metrics.ended(ending.label());
         let (peer, id) = (&self.peer, self.identity());
+        let hub = self.session.hub_label();
         match &ending {
             Ending::Disconnected | Ending::Stopping => {
-                tracing::debug!(%peer, %id, "session ended: {ending}");
+                tracing::debug!(hub, %peer, %id, "session ended: {ending}");
             }
             Ending::PeerGone(Some(error)) => {
-                tracing::info!(%peer, %id, "session ended: {ending}: {error}");
+                tracing::info!(hub, %peer, %id, "session ended: {ending}: {error}");
             }
-            ending => tracing::info!(%peer, %id, "session ended: {ending}"),
+            ending => tracing::info!(hub, %peer, %id, "session ended: {ending}"),
         }
         // the client need not wait until the hub has noted it
         self.sink.close();
@@ -176,45 +176,9 @@ pub(crate) async fn control(
         session.set_ending(match reason {
             Reason::Error(error) => Ending::Packet(error.into()),
             Reason::Protocol(error) => error.into().into(),
-            Reason::PeerGone(gone) => Ending::PeerGone(gone.into()),
+            Reason::PeerGone(gone) => Ending::of_socket(gone.into()),
         });
         session.finish().await;
     }
     Ok(None)
-}
-
-/// Waits for what the hub has for a device, or for the hub to cut its session, inside the task of the
-/// connection: a task of its own for each idle connection would cost more than the future.
-#[derive(Default)]
-pub(crate) struct Watch(RefCell<Option<Pin<Box<dyn Future<Output = ()>>>>>);
-
-impl Watch {
-    pub(crate) fn set(&self, connection: Rc<Connection>) {
-        *self.0.borrow_mut() = Some(Box::pin(async move {
-            loop {
-                let delivered = async {
-                    let delivery = connection.session.next_delivery().await;
-                    deliver(&connection, delivery).await;
-                };
-                tokio::select! {
-                    biased;
-                    // also while the client does not read what it is sent
-                    reason = connection.session.closed() => {
-                        return connection.close(Ending::Hub(reason));
-                    }
-                    () = delivered => {}
-                }
-            }
-        }));
-    }
-
-    pub(crate) fn poll(&self, context: &mut Context<'_>) {
-        // taken out while it runs: closing a socket may come back here
-        let Some(mut watch) = self.0.borrow_mut().take() else {
-            return;
-        };
-        if watch.as_mut().poll(context).is_pending() {
-            *self.0.borrow_mut() = Some(watch);
-        }
-    }
 }

@@ -1,4 +1,4 @@
-//! What the hub has for a device becomes PUBLISH packets.
+//! Turns the hub's deliveries for a device into PUBLISH packets.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::{devicebound, method, twin};
 pub(crate) async fn deliver(connection: &Rc<Connection>, delivery: Delivery) {
     connection.touch();
     match delivery {
-        Delivery::Method(request) => method::ask(connection, request).await,
+        Delivery::Method(request) => method::invoke(connection, request).await,
         Delivery::Message(message) => devicebound::deliver(connection, *message).await,
         Delivery::Desired { version, patch } => twin::notify(connection, version, &patch).await,
     }

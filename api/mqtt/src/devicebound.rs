@@ -1,7 +1,6 @@
 //! Cloud-to-device messages: a PUBLISH to the device, whose PUBACK completes the message.
 
 mod acknowledge;
-mod open;
 mod topic;
 
 use std::rc::Rc;
@@ -14,7 +13,6 @@ use roost_model::{Channel, Settlement};
 
 use crate::connection::Connection;
 pub(crate) use acknowledge::TakeAcknowledgements;
-pub(crate) use open::OpenMessages;
 
 /// Sends a message to the client, if it has subscribed and has not got it already. Resolves when the
 /// packet is in the socket's buffer.
@@ -25,7 +23,8 @@ pub(crate) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessag
     let (id, lock) = (connection.identity(), message.lock);
     let Some(topic) = topic::topic(id, &message) else {
         let peer = &connection.peer;
-        tracing::warn!(%peer, %id, %lock, "a message's properties do not fit into a topic");
+        let hub = connection.session.hub_label();
+        tracing::warn!(hub, %peer, %id, %lock, "a message's properties do not fit into a topic");
         connection.session.settle(lock, Settlement::Reject);
         return;
     };
@@ -65,7 +64,8 @@ async fn acknowledged(connection: &Rc<Connection>, topic: ByteString, message: &
         Ok(()) => connection.worker.metrics.delivered(true),
         Err(error) => {
             let (peer, id) = (&connection.peer, connection.identity());
-            tracing::warn!(%peer, %id, lock = %message.lock, %error, "a message was not sent");
+            let hub = connection.session.hub_label();
+            tracing::warn!(hub, %peer, %id, lock = %message.lock, %error, "a message was not sent");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What went wrong, in the terms of this protocol: a CONNACK code, or the reason of a closed connection.
+//! Errors in the terms of MQTT: a CONNACK code, or the reason of a closed connection.
 
 use ntex_mqtt::MqttProtocolError;
 use ntex_mqtt::error::PayloadError;
@@ -111,6 +111,23 @@ impl PacketError {
     }
 }
 
+/// A control packet above the limit. It travels through the framework as an error of the socket.
+#[derive(Debug, Error)]
+#[error("{} has more than {limit} bytes", packet_name(*.kind))]
+pub(crate) struct PacketTooLong {
+    /// The packet type (MQTT 3.1.1, 2.2.1).
+    pub(crate) kind: u8,
+    pub(crate) limit: u32,
+}
+
+fn packet_name(kind: u8) -> String {
+    match kind {
+        8 => "a SUBSCRIBE packet".to_owned(),
+        10 => "an UNSUBSCRIBE packet".to_owned(),
+        _ => format!("a packet of type {kind}"),
+    }
+}
+
 /// Why a session ended.
 #[derive(Debug, Error)]
 pub(crate) enum Ending {
@@ -124,6 +141,9 @@ pub(crate) enum Ending {
     Protocol(MqttProtocolError),
     #[error("{0}")]
     Packet(PacketError),
+    /// The length guard or TLS refused the client's bytes.
+    #[error("{0}")]
+    InvalidData(std::io::Error),
     #[error("the hub closed the session: {0}")]
     Hub(CloseReason),
     #[error("the node is stopping")]
@@ -131,13 +151,23 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
+    /// The framework reports every error below MQTT as a peer that has gone, also when this side ended the connection.
+    pub(crate) fn of_socket(error: Option<std::io::Error>) -> Self {
+        match error {
+            Some(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+                Self::InvalidData(error)
+            }
+            error => Self::PeerGone(error),
+        }
+    }
+
     /// Label of the metric.
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Disconnected => "Disconnected",
             Self::PeerGone(_) => "PeerGone",
             Self::KeepAlive => "KeepAlive",
-            Self::Protocol(_) => "Protocol",
+            Self::Protocol(_) | Self::InvalidData(_) => "Protocol",
             Self::Packet(error) => error.label(),
             Self::Hub(CloseReason::Superseded) => "Superseded",
             Self::Hub(CloseReason::Revoked(code)) => code.name(),
@@ -178,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_pass_later_is_code_3_and_all_else_code_5() {
+    fn a_transient_refusal_is_code_3_and_all_else_code_5() {
         assert_eq!(
             ConnectRefusal::Timeout.connack(),
             ConnectAckReason::ServiceUnavailable

@@ -11,21 +11,20 @@ use bytes::Bytes;
 use ntex::time::{Millis, Seconds, timeout};
 use ntex_mqtt::v3::codec::{Connect, LastWill};
 use ntex_mqtt::v3::{self, ConnectAck};
-use roost_edge::{ConnectRequest, Credential, Departure, Session};
+use roost_edge::{ConnectRequest, Credential, Departure, Edge, Session};
 use roost_model::limits::{MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_KEEP_ALIVE_SECONDS};
 use roost_model::{Event, Identity};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Worker};
 use crate::error::{ConnectRefusal, NotTelemetry};
 use crate::publish::RETAINED;
-use crate::server::{Certificates, Slot, Worker};
+use crate::slot::{Certificates, Slot};
 use crate::topic::Topic;
 use crate::topic::bag::Bag;
 use crate::username::Username;
 
-/// Bytes of the longest packet of a session, in either direction: the largest message that a hub can be
-/// told to allow, a topic, its length and the packet id. What the hub allows now is looked at packet by
-/// packet, as it may change.
+/// Bytes of the longest packet of a session, in either direction: the largest message that a hub can be told to
+/// allow, a topic, its length and the packet id. The hub's own limit may change, and is checked for each packet.
 const MAX_PACKET: NonZeroU32 =
     NonZeroU32::MIN.saturating_add(MAX_CONFIGURABLE_MESSAGE_BYTES as u32 + 65_535 + 2 + 2);
 
@@ -37,7 +36,8 @@ pub(crate) async fn handshake(
     // boxed: its state would otherwise stay in the future of the connection for good
     match Box::pin(attach(&worker, &slot, connect.packet())).await {
         Ok(session) => {
-            tracing::debug!(peer = %slot.peer, id = %session.identity(), "session attached");
+            let hub = session.hub_label();
+            tracing::debug!(hub, peer = %slot.peer, id = %session.identity(), "session attached");
             let peer = Rc::clone(&slot.peer);
             let connection = Connection::new(worker, session, peer, &connect);
             let connection = Rc::new(connection);
@@ -58,10 +58,18 @@ pub(crate) async fn handshake(
                 .take(260)
                 .collect::<String>();
             let (peer, code_number) = (&slot.peer, u8::from(code));
-            tracing::warn!(%peer, ?id, code = code_number, "connection refused: {refusal}");
+            let edge = named_hub(&worker, connect.packet());
+            let hub = edge.as_ref().map(Edge::hub_label);
+            tracing::warn!(hub, %peer, ?id, code = code_number, "connection refused: {refusal}");
             Ok(connect.failed(code))
         }
     }
+}
+
+/// The hub in the user name of a refused client, for the log.
+fn named_hub(worker: &Worker, packet: &Connect) -> Option<Edge> {
+    let username = Username::parse(packet.username.as_deref()?, &packet.client_id).ok()?;
+    worker.edge.named(&username.host).ok()
 }
 
 async fn attach(worker: &Worker, slot: &Slot, packet: &Connect) -> Result<Session, ConnectRefusal> {
@@ -149,7 +157,7 @@ mod tests {
     use roost_model::x509::InvalidChain;
 
     use super::*;
-    use crate::server::Transport;
+    use crate::transport::Transport;
 
     fn packet(client_id: &str, username: &str) -> Connect {
         Connect {
@@ -205,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused() {
+    fn an_invalid_connect_is_refused() {
         assert!(matches!(
             ask(&packet("d e", "h/d e")),
             Err(ConnectRefusal::ClientId(_))

@@ -37,11 +37,14 @@ pub mod metrics;
 mod preface;
 mod publish;
 mod server;
+mod slot;
 mod subscribe;
 mod subscriptions;
 mod topic;
+mod transport;
 mod twin;
 mod username;
+mod watch;
 
 pub use self::config::MqttConfig;
 pub use self::server::{ServeError, ServerHandle, Stopped, serve};

@@ -1,16 +1,14 @@
 //! Direct methods: `$iothub/methods/POST/{name}/?$rid={rid}` to the device and
 //! `$iothub/methods/res/{status}/?$rid={rid}` back.
 
-use std::cell::{Cell, RefCell};
-
 use ntex::util::{ByteString, Bytes};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_edge::{MethodReply, MethodRequest};
 
 use crate::connection::Connection;
 
-/// What a level of a topic cannot hold as it is, or a client would not find again: the SDKs for C, C#, Java
-/// and Node take the name as it stands there, and only the one for Python decodes it. A command of a
+/// Characters that a topic level cannot hold, or that a client would misread. No others are escaped: the SDKs for C,
+/// C#, Java and Node take the name as it stands there, and only the one for Python decodes it. A command of a
 /// component, `thermostat1*reboot`, must look so. Node reads a backslash as a slash.
 const NOT_IN_A_NAME: &AsciiSet = &CONTROLS
     .add(b'/')
@@ -21,40 +19,9 @@ const NOT_IN_A_NAME: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'\\');
 
-/// Methods that a client was asked to do and has not answered. Request ids count up from 1, in
-/// hexadecimal.
-#[derive(Default)]
-pub(crate) struct OpenMethods {
-    last: Cell<u64>,
-    open: RefCell<Vec<(u64, MethodReply)>>,
-}
-
-impl OpenMethods {
-    fn add(&self, reply: MethodReply) -> u64 {
-        let rid = self.last.get() + 1;
-        self.last.set(rid);
-        let mut open = self.open.borrow_mut();
-        open.retain(|(_, reply)| !reply.is_over());
-        open.push((rid, reply));
-        rid
-    }
-
-    /// The place for the answer to a request; none when it was answered, is over, or never was.
-    pub(crate) fn take(&self, rid: &str) -> Option<MethodReply> {
-        let rid = u64::from_str_radix(rid, 16).ok()?;
-        let mut open = self.open.borrow_mut();
-        let at = open.iter().position(|(known, _)| *known == rid)?;
-        let (_, reply) = open.swap_remove(at);
-        if open.is_empty() {
-            *open = Vec::new();
-        }
-        (!reply.is_over()).then_some(reply)
-    }
-}
-
 /// Asks the client. The leader knows that it has subscribed, maybe before SUBACK is on its way, which
 /// MQTT allows (3.8.4).
-pub(crate) async fn ask(connection: &Connection, request: MethodRequest) {
+pub(crate) async fn invoke(connection: &Connection, request: MethodRequest) {
     let rid = connection.methods.add(request.reply);
     let topic = topic(&request.name, rid);
     let packet = connection.sink.publish(ByteString::from(topic));
@@ -73,7 +40,7 @@ fn topic(name: &str, rid: u64) -> String {
 }
 
 /// Hands a client's answer to the caller.
-pub(crate) fn answer(
+pub(crate) fn on_response(
     connection: &Connection,
     reply: Option<MethodReply>,
     status: i32,
@@ -83,7 +50,8 @@ pub(crate) fn answer(
         Some(reply) => reply.send(status, payload.to_vec()),
         None => {
             let (peer, id) = (&connection.peer, connection.identity());
-            tracing::debug!(%peer, %id, "an answer to a method that nobody waits for");
+            let hub = connection.session.hub_label();
+            tracing::debug!(hub, %peer, %id, "an answer to a method that nobody waits for");
         }
     }
 }
@@ -91,6 +59,7 @@ pub(crate) fn answer(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::connection::open_methods::OpenMethods;
 
     #[test]
     fn the_topic_has_five_segments_whatever_the_name() {

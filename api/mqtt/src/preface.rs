@@ -1,5 +1,5 @@
-//! What stands before the bytes of MQTT: the line of a tunnelled connection, and what a client or a load balancer
-//! says before TLS begins.
+//! Reads the bytes before MQTT: the preface of a tunnelled connection, or those of a client or load balancer before
+//! TLS begins.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

@@ -47,13 +47,13 @@ pub(crate) async fn publish(
                 Ok(reporting) => reporting.await,
                 Err(refusal) => Err(refusal),
             };
-            twin::answer(session, &rid, reported).await;
+            twin::respond_to_report(session, &rid, reported).await;
             Ok(())
         }
         Some(Topic::MethodAnswer { status, rid }) => {
             let reply = session.methods.take(rid);
             let payload = packet.read_all().await?;
-            method::answer(session, reply, status, &payload);
+            method::on_response(session, reply, status, &payload);
             Ok(())
         }
         // no stream is ever asked for, so nobody waits for this answer

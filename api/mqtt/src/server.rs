@@ -3,8 +3,6 @@
 mod front;
 mod length_guard;
 mod listener;
-mod slot;
-mod worker;
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -27,12 +25,11 @@ use tokio_util::sync::CancellationToken;
 use self::front::{TlsFront, TunnelFront};
 use self::listener::Listeners;
 use crate::MqttConfig;
+use crate::connection::Worker;
+use crate::transport::Transport;
 
-pub(crate) use self::slot::{Certificates, Slot, Transport};
-pub(crate) use self::worker::Worker;
-
-/// Bytes of the longest CONNECT: five texts with their lengths, and what stands before them (MQTT 3.1.1,
-/// 3.1). Who has not proven anything yet sends nothing longer.
+/// Bytes of the longest CONNECT: five texts with their lengths, and what stands before them (MQTT 3.1.1, 3.1). It
+/// bounds the packets of unauthenticated clients.
 const MAX_CONNECT: u32 = 10 + 5 * (2 + 65_535);
 
 /// Bytes of payloads of one connection that are worked on at a time; a longer one is by itself.
@@ -166,7 +163,9 @@ fn start(
         .affinity(Affinity::Disabled)
         .max_connections(config.max_connections)
         .disable_signals()
-        .graceful_shutdown_timeout(Millis::from(edge.longest_turn() + config.shutdown_timeout));
+        .graceful_shutdown_timeout(Millis::from(
+            edge.longest_drain_delay() + config.shutdown_timeout,
+        ));
     let handshake_timeout = config.handshake_timeout;
     for listener in listeners.tls {
         let (tls, edge) = (Arc::clone(&tls), edge.clone());

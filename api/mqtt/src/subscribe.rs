@@ -25,7 +25,7 @@ pub(crate) async fn protocol(
         ProtocolMessage::Disconnect(packet) => {
             session.set_ending(Ending::Disconnected);
             // closing the socket would cancel the handlers of messages that are not queued yet
-            session.hand_over().await;
+            session.await_queued().await;
             Ok(packet.ack())
         }
         ProtocolMessage::Ping(packet) => Ok(packet.ack()),
@@ -33,8 +33,8 @@ pub(crate) async fn protocol(
     }
 }
 
-/// Grants QoS 1 at most, and 0x80 for filters that the identity may not have. The leader knows of the
-/// subscription when SUBACK goes out, so whoever asks for the device from then on finds it.
+/// Grants QoS 1 at most, and 0x80 for filters that the identity may not have. The leader knows of the subscription
+/// when SUBACK goes out, so every later call finds the device subscribed.
 async fn subscribe(
     connection: &Connection,
     mut packet: Subscribe,
@@ -61,25 +61,26 @@ async fn subscribe(
         touched.extend(channels);
         subscription.confirm(qos);
     }
-    tell_refused(connection, &refused);
+    log_refused_filters(connection, &refused);
     change(connection, &touched).await?;
     Ok(packet.ack())
 }
 
 /// Writes one line, however many there are.
-fn tell_refused(connection: &Connection, refused: &[String]) {
+fn log_refused_filters(connection: &Connection, refused: &[String]) {
     let Some(filter) = refused.first() else {
         return;
     };
     connection.worker.metrics.filters_refused(refused.len());
     let (peer, id) = (&connection.peer, connection.identity());
+    let hub = connection.session.hub_label();
     tracing::warn!(
-        %peer, %id, ?filter, filters = refused.len(),
+        hub, %peer, %id, ?filter, filters = refused.len(),
         "subscription refused: the hub sends nothing to this identity that the filter matches"
     );
 }
 
-/// What one packet asks for is done on a thread that serves other devices.
+/// Limits the filters of one packet, as they are handled on a thread that serves other devices.
 fn check_number(filters: usize) -> Result<(), PacketError> {
     match filters > MAX_FILTERS {
         true => Err(PacketError::ManyFilters(filters)),

@@ -1,4 +1,4 @@
-//! What a client has subscribed to, as its connection sees it.
+//! A client's subscriptions, as its connection sees them.
 
 use std::cell::{Cell, RefCell};
 use std::hash::{DefaultHasher, Hasher as _};
@@ -8,7 +8,7 @@ use roost_model::{Channel, Channels};
 /// Filters of one client that are told apart; what comes beyond counts with the last of them.
 const MOST_FILTERS: usize = 32;
 
-/// What the hub has noted, and what the client has asked for.
+/// The channels that the hub has confirmed, and those that the client has requested.
 ///
 /// The leader sends what it has from the moment on that it has noted a subscription. That may come
 /// before its answer, and so before SUBACK, which MQTT allows (3.1.1, 3.8.4).
@@ -26,7 +26,7 @@ struct Filter {
     channels: Channels,
 }
 
-/// What a SUBSCRIBE or UNSUBSCRIBE does to the channels that its filters stand for.
+/// The effect of a SUBSCRIBE or UNSUBSCRIBE on the channels that its filters stand for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Change(Vec<(Channel, bool)>);
 
@@ -71,8 +71,8 @@ impl Subscriptions {
         }
     }
 
-    /// What has to be done so that the hub sends of these channels what the client's filters stand for,
-    /// messages with the best quality among them (MQTT 3.1.1, 3.3.5).
+    /// The change that brings these channels in line with the client's filters; messages get the highest QoS among
+    /// them (MQTT 3.1.1, 3.3.5).
     pub(crate) fn change(&self, channels: &[Channel]) -> Change {
         let filters = self.filters.borrow();
         let has = |channel| {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_before_the_hubs_answer_is_expected() {
+    fn a_delivery_before_the_hubs_answer_is_expected() {
         let subscriptions = Subscriptions::new(Channels::NONE);
         assert!(!subscriptions.has(MESSAGES));
         subscribed(&subscriptions, "a", &[MESSAGES], 1);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_after_the_end_of_a_subscription_is_not_expected() {
+    fn a_delivery_after_the_end_of_a_subscription_is_not_expected() {
         let subscriptions = Subscriptions::new(set(&[MESSAGES]));
         unsubscribed(&subscriptions, "a", &[MESSAGES]);
         assert!(subscriptions.has(MESSAGES), "the hub may not know yet");
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_several_filters_stand_for_ends_with_the_last_of_them() {
+    fn a_channel_of_several_filters_ends_with_the_last_of_them() {
         let client = Subscriptions::new(set(&[Channel::Methods]));
         let (all, messages) = ([MESSAGES, Channel::Inputs], [MESSAGES]);
         subscribed(&client, "all", &all, 0);

@@ -4,7 +4,7 @@ pub(crate) mod bag;
 
 use roost_model::Identity;
 
-/// What a PUBLISH of a device or module is about.
+/// The parsed topic of a PUBLISH from a device or module.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Topic<'a> {
     /// `devices/{device}[/modules/{module}]/messages/events/{bag}`
@@ -58,7 +58,7 @@ impl<'a> Topic<'a> {
     }
 }
 
-/// What follows `devices/{device}[/modules/{module}]` of this very identity.
+/// The rest of a topic behind `devices/{device}[/modules/{module}]` of this very identity.
 pub(crate) fn after_identity<'a>(topic: &'a str, identity: &Identity) -> Option<&'a str> {
     let rest = topic
         .strip_prefix("devices/")?

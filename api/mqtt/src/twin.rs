@@ -14,8 +14,8 @@ use crate::connection::Connection;
 /// Answers a request for the twin.
 pub(crate) async fn get(connection: &Connection, rid: &str) {
     let answer = match connection.session.twin().await {
-        Ok(twin) => Answer::new(200, rid, None, twin),
-        Err(refusal) => Answer::refused(connection, rid, &refusal),
+        Ok(twin) => TwinResponse::new(200, rid, None, twin),
+        Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
     };
     answer.send(connection).await;
 }
@@ -33,10 +33,14 @@ pub(crate) async fn parse_report(
 }
 
 /// Answers a report.
-pub(crate) async fn answer(connection: &Connection, rid: &str, reported: Result<u64, Refusal>) {
+pub(crate) async fn respond_to_report(
+    connection: &Connection,
+    rid: &str,
+    reported: Result<u64, Refusal>,
+) {
     let answer = match reported {
-        Ok(version) => Answer::new(204, rid, Some(version), Vec::new()),
-        Err(refusal) => Answer::refused(connection, rid, &refusal),
+        Ok(version) => TwinResponse::new(204, rid, Some(version), Vec::new()),
+        Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
     };
     answer.send(connection).await;
 }
@@ -51,14 +55,14 @@ pub(crate) async fn notify(connection: &Connection, version: u64, patch: &[u8]) 
         .await;
 }
 
-/// What goes back on `$iothub/twin/res/{status}/?$rid={rid}[&$version={n}]`.
+/// The response on `$iothub/twin/res/{status}/?$rid={rid}[&$version={n}]`.
 #[derive(Debug, PartialEq, Eq)]
-struct Answer {
+struct TwinResponse {
     topic: String,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl TwinResponse {
     fn new(status: u16, rid: &str, version: Option<u64>, body: Vec<u8>) -> Self {
         let mut topic = format!("$iothub/twin/res/{status}/?$rid={rid}");
         if let Some(version) = version {
@@ -70,8 +74,9 @@ impl Answer {
 
     fn refused(connection: &Connection, rid: &str, refusal: &Refusal) -> Self {
         let (peer, id) = (&connection.peer, connection.identity());
+        let hub = connection.session.hub_label();
         let tracking = Uuid::new_v4();
-        tracing::info!(%peer, %id, %tracking, code = %refusal.code(), "twin request refused: {refusal}");
+        tracing::info!(hub, %peer, %id, %tracking, code = %refusal.code(), "twin request refused: {refusal}");
         let session = &connection.session;
         session.name_refusal(refusal, &tracking.to_string());
         Self::error(rid, refusal, tracking, session.now())
@@ -107,16 +112,16 @@ mod tests {
 
     #[test]
     fn the_request_id_comes_back_as_it_was_and_the_version_behind_it() {
-        let got = Answer::new(200, "a%20b", None, Vec::new());
+        let got = TwinResponse::new(200, "a%20b", None, Vec::new());
         assert_eq!(got.topic, "$iothub/twin/res/200/?$rid=a%20b");
-        let reported = Answer::new(204, "7", Some(12), Vec::new());
+        let reported = TwinResponse::new(204, "7", Some(12), Vec::new());
         assert_eq!(reported.topic, "$iothub/twin/res/204/?$rid=7&$version=12");
     }
 
     #[test]
     fn an_error_has_the_status_in_the_topic_and_the_code_in_the_body() {
         let refusal = Refusal::new(ErrorCode::PreconditionFailed, "at version 3");
-        let answer = Answer::error("1", &refusal, Uuid::nil(), Timestamp::from_secs(0));
+        let answer = TwinResponse::error("1", &refusal, Uuid::nil(), Timestamp::from_secs(0));
         assert_eq!(answer.topic, "$iothub/twin/res/412/?$rid=1");
         let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
         assert_eq!(body["errorCode"], 412_001);

@@ -41,7 +41,7 @@ impl Username {
     }
 }
 
-/// What stands behind the ids: nothing, `/`, `/?query`, `?query` or `/query`. None: the id goes on.
+/// The query behind the ids, which is written as nothing, `/`, `/?query`, `?query` or `/query`. None: the id goes on.
 fn query(rest: &str) -> Option<&str> {
     if rest.is_empty() {
         return Some("");
@@ -65,7 +65,7 @@ pub(crate) fn is_node_sdk(username: &str) -> bool {
     value(query, "DeviceClientType").is_some_and(|kind| kind.starts_with("azure-iot-device/"))
 }
 
-/// What a key of the query stands for, decoded. An empty value counts as absent.
+/// The decoded value of a key in the query. An empty value counts as absent.
 fn value(query: &str, key: &str) -> Option<String> {
     query
         .split('&')
@@ -164,7 +164,7 @@ mod tests {
     /// `azure-iot-device-mqtt/src/mqtt.ts` and `azure-iot-device/src/utils.ts` of azure-iot-sdk-node, and
     /// `iothub_client_ll.c` of azure-iot-sdk-c.
     #[test]
-    fn the_sdk_for_node_says_who_it_is() {
+    fn the_sdk_for_node_is_recognized() {
         let node = "h.example/d/?api-version=2021-04-12&DeviceClientType=azure-iot-device%2F1.18.3%20(node%20v20)";
         let c = "h.example/d/?api-version=2020-09-30&DeviceClientType=iothubclient%2f1.3.9%20(native%3b%20Linux)";
         assert!(is_node_sdk(node));

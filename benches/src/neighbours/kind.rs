@@ -40,7 +40,7 @@ pub(crate) enum Kind {
     Groups,
     /// All twins in the order of two keys.
     Order,
-    /// 100 columns, each with all properties of a full twin.
+    /// 10 columns, each with all properties of a full twin.
     Columns,
     /// A SUBSCRIBE with 100 long filters.
     Subscribe,

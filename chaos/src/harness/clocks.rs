@@ -6,7 +6,7 @@ use anyhow::{Context, ensure};
 
 /// Where Debian puts the library, under `/usr/lib` or a folder for the processor's kind in it.
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
-/// What the library leaves behind in shared memory with every process that is killed.
+/// The files that the library leaves in shared memory for every killed process.
 const SHARED: [&str; 2] = ["faketime_shm_", "sem.faketime_sem_"];
 const SHARED_FOLDER: &str = "/dev/shm";
 
@@ -16,7 +16,7 @@ const SHARED_FOLDER: &str = "/dev/shm";
 #[derive(Debug)]
 pub struct Clocks {
     folder: PathBuf,
-    /// What is put before the C library.
+    /// The library that is preloaded.
     preload: PathBuf,
 }
 

@@ -4,14 +4,14 @@ use serde::Deserialize;
 
 use super::{Patience, ServiceClient, until};
 
-/// What `GET /admin/cluster` says.
+/// The response to `GET /admin/cluster`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
     /// The leader of the meta group, as far as the answering node knows.
     #[serde(default)]
     pub meta_leader: Option<u64>,
-    /// What all nodes understand; an earlier release does not tell.
+    /// The level that all nodes understand; the first release reports none.
     #[serde(default)]
     pub level: Option<u8>,
     pub nodes: Vec<NodeStatus>,
@@ -33,10 +33,10 @@ pub struct PartitionStatus {
     pub leader: Option<u64>,
     /// Where its replicas should be.
     pub replicas: Vec<u64>,
-    /// Who votes in it; empty when the answering node holds no replica.
+    /// Its voters; empty when the answering node holds no replica.
     pub voters: Vec<u64>,
     pub term: Option<u64>,
-    /// Of the answering node's log: its last index, and the last one that is no longer in it.
+    /// The last index of the answering node's log, and the last purged one.
     pub last_log_index: Option<u64>,
     pub purged_index: Option<u64>,
     /// The last entry that the answering node has applied.

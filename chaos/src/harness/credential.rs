@@ -8,7 +8,7 @@ use super::from_now;
 /// Long enough for any run.
 const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What a device needs to authenticate itself.
+/// A device's hub, identity and key.
 #[derive(Debug, Clone)]
 pub struct DeviceCredential {
     /// The hub's name as connection strings have it.

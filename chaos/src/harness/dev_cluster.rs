@@ -68,12 +68,12 @@ impl DevCluster {
         })
     }
 
-    /// What `roost dev` told about the cluster when it began to serve.
+    /// The description that `roost dev` gave of the cluster when it began to serve.
     pub fn file(&self) -> &DevFile {
         &self.file
     }
 
-    /// What node `id` has logged.
+    /// The log of node `id`.
     pub fn node_log(&self, id: u64) -> String {
         std::fs::read_to_string(self.log_of(id)).unwrap_or_default()
     }

@@ -19,7 +19,7 @@ const HUB: &str = "fleet.example.com";
 /// More bytes of events than a short run makes.
 pub const EVERYTHING: u64 = 4 << 30;
 
-/// What a fleet looks like.
+/// The shape and settings of a fleet.
 #[derive(Debug, Clone)]
 pub struct FleetPlan {
     /// Folder for keys, configurations, logs and data; what is in it is lost.
@@ -40,13 +40,13 @@ pub struct FleetPlan {
     pub logs: Logs,
 }
 
-/// What nodes keep of their logs.
+/// How much of their Raft logs nodes keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Logs {
     /// A hundred entries behind a flush, which comes every second: a node that was away needs copies of its
     /// partitions.
     Short,
-    /// What they keep unless they are told otherwise: it goes on from there.
+    /// The default amount: a returning node catches up from the log.
     Usual,
 }
 
@@ -66,11 +66,11 @@ pub struct Place {
 #[derive(Debug)]
 pub struct Fleet {
     plan: FleetPlan,
-    /// What nodes run unless another release was installed, and operators use.
+    /// The binary of operators, and of nodes unless another release was installed.
     release: Release,
     /// Nodes that run another one.
     releases: BTreeMap<u64, Release>,
-    /// What stands before `roost pki`.
+    /// The command prefix of `roost pki`.
     issuing: Vec<String>,
     /// Whether nodes let go of old events at once after their time has moved.
     trims_at_once: bool,
@@ -151,7 +151,7 @@ impl Fleet {
         }
         let file = self.configure(id, peers)?;
         let release = self.releases.get(&id).unwrap_or(&self.release);
-        // What it logged before its last end tells why it ended.
+        // The log of its last process tells why that ended.
         let log = self.log_of(id);
         if log.exists() {
             fs::rename(&log, log.with_extension("log.before"))?;
@@ -267,7 +267,7 @@ impl Fleet {
         Ok(ended)
     }
 
-    /// What node `id` has logged since it was last started.
+    /// The log of node `id` since its last start.
     pub fn log(&self, id: u64) -> String {
         fs::read_to_string(self.log_of(id)).unwrap_or_default()
     }
@@ -277,7 +277,19 @@ impl Fleet {
     /// # Errors
     /// The connection string or the certificate cannot be read.
     pub fn service(&self, id: u64) -> anyhow::Result<ServiceClient> {
-        ServiceClient::at((self.address(id), 443).into(), &self.authority, &self.owner)
+        self.service_as(id, &self.owner)
+    }
+
+    /// The bearer of a policy's connection string, of whatever hub, at node `id`.
+    ///
+    /// # Errors
+    /// The connection string cannot be read.
+    pub fn service_as(&self, id: u64, connection_string: &str) -> anyhow::Result<ServiceClient> {
+        ServiceClient::at(
+            (self.address(id), 443).into(),
+            &self.authority,
+            connection_string,
+        )
     }
 
     /// The plain listener of node `id`.
@@ -298,7 +310,7 @@ impl Fleet {
         }
     }
 
-    /// What devices trust.
+    /// The trust anchors of devices.
     ///
     /// # Errors
     /// The certificate cannot be read.

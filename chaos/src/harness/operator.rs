@@ -16,6 +16,14 @@ pub struct Operator {
 }
 
 impl Operator {
+    /// The same operator with other credentials, such as the cluster key.
+    pub fn with_connection_string(self, connection_string: &str) -> Self {
+        Self {
+            connection_string: connection_string.to_owned(),
+            ..self
+        }
+    }
+
     /// `roost cluster join`
     ///
     /// # Errors
@@ -37,7 +45,7 @@ impl Operator {
         Ok(())
     }
 
-    /// What `roost cluster status` prints.
+    /// The output of `roost cluster status`.
     ///
     /// # Errors
     /// As for [`Operator::join`].
@@ -53,7 +61,7 @@ impl Operator {
         self.run(&["cluster", "verify"]).await
     }
 
-    /// What a command prints that talks to a hub; its words stand in `arguments`.
+    /// Runs a command against the node and returns its output.
     ///
     /// # Errors
     /// As for [`Operator::join`].
@@ -63,7 +71,7 @@ impl Operator {
             .await
     }
 
-    /// What a command prints that works on files of this machine.
+    /// Runs a command that works on local files and returns its output.
     ///
     /// # Errors
     /// As for [`Operator::join`].

@@ -11,7 +11,7 @@ use super::{Patience, http, now, until};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// What a node's plain listener tells: readiness and numbers.
+/// A client of a node's plain listener: readiness and metrics.
 #[derive(Debug, Clone)]
 pub struct Probes {
     http: reqwest::Client,
@@ -22,7 +22,7 @@ pub struct Probes {
 #[derive(Debug, Clone, Deserialize)]
 pub struct Readiness {
     pub ready: bool,
-    /// What the node waits for; nothing when it is ready.
+    /// The conditions that the node waits for; empty when it is ready.
     pub reasons: Vec<String>,
 }
 
@@ -80,19 +80,49 @@ impl Probes {
         .await
     }
 
-    /// A metric without labels; zero before something was counted under its name.
+    /// The sum of the series that `name` or `name{label="value"}` selects, whatever further labels they have; zero
+    /// if there is none.
     ///
     /// # Errors
     /// The listener does not answer, or with something else than numbers.
     pub async fn metric(&self, name: &str) -> anyhow::Result<f64> {
         let url = format!("{}/metrics", self.base);
         let text = self.http.get(url).send().await?.text().await?;
-        let line = text.lines().find_map(|line| {
-            let value = line.strip_prefix(name)?.strip_prefix(' ')?;
-            Some(value.trim())
-        });
-        line.map_or(Ok(0.0), |value| {
-            value.parse().with_context(|| name.to_owned())
-        })
+        sum_series(&text, name).with_context(|| name.to_owned())
+    }
+}
+
+fn sum_series(exposition: &str, selector: &str) -> Result<f64, std::num::ParseFloatError> {
+    let (name, labels) = split_series(selector);
+    let is_selected = |series| {
+        let (its_name, its_labels) = split_series(series);
+        its_name == name && labels.iter().all(|label| its_labels.contains(label))
+    };
+    exposition
+        .lines()
+        .filter_map(|line| line.rsplit_once(' '))
+        .filter(|(series, _)| is_selected(series))
+        .try_fold(0.0, |sum, (_, value)| Ok(sum + value.parse::<f64>()?))
+}
+
+/// The name of a series, and its labels as they are written.
+fn split_series(series: &str) -> (&str, Vec<&str>) {
+    let (name, labels) = series.split_once('{').unwrap_or((series, ""));
+    (
+        name,
+        labels.trim_end_matches('}').split_terminator(',').collect(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_selector_adds_up_the_series_that_have_its_labels() {
+        let text = "# TYPE a counter\na{hub=\"x\",by=\"1\"} 1\na{hub=\"y\",by=\"2\"} 2\nab 4\n";
+        for (selector, sum) in [("a", 3.0), ("a{by=\"2\"}", 2.0), ("ab", 4.0), ("b", 0.0)] {
+            assert_eq!(sum_series(text, selector), Ok(sum), "{selector}");
+        }
     }
 }

@@ -4,7 +4,7 @@ use anyhow::bail;
 
 use super::roost_binary;
 
-/// What names the binary of an earlier release.
+/// The environment variable that names the binary of an earlier release.
 const EARLIER: &str = "ROOST_OLD_BINARY";
 
 /// A release of the hub that nodes can run.

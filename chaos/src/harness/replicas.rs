@@ -10,7 +10,7 @@ use super::service::accepted;
 /// For the replicas of one partition to read all their rows.
 const READING: Duration = Duration::from_secs(600);
 
-/// What `GET /admin/cluster/partitions/{p}/checksums` says.
+/// The response to `GET /admin/cluster/partitions/{p}/checksums`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Checksums {
@@ -26,7 +26,7 @@ struct Checksums {
 pub struct Replicas {
     /// How many were read.
     pub compared: u64,
-    /// Those that differ and those that were not there, in words.
+    /// Replicas that differ or were missing, in words.
     pub broken: Vec<String>,
 }
 

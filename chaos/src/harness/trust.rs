@@ -9,7 +9,7 @@ use rustls_pki_types::pem::PemObject;
 
 use super::DeviceCredential;
 
-/// What devices trust: the certificates of one PEM text.
+/// The trust anchors of devices: the certificates of one PEM text.
 #[derive(Debug, Clone)]
 pub struct Trust {
     config: Arc<ClientConfig>,

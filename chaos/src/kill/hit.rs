@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What the nemesis did in one round.
+/// The record of one round of the nemesis.
 #[derive(Debug, Clone)]
 pub(super) struct Hit {
     pub(super) victim: u64,

@@ -1,7 +1,7 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
-/// What is done to which cluster.
+/// The cluster, the load and the rounds of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub nodes: usize,

@@ -1,7 +1,7 @@
 use super::journal::{Connection, Journal};
 use super::stored::{Run, Stored};
 
-/// What the event stream holds, compared with what was acknowledged.
+/// The result of comparing the event stream with the acknowledgements.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Findings {
     /// Messages that were acknowledged.

@@ -9,7 +9,7 @@ use super::flow::Flow;
 /// Shorter waits are not kept: a busy device has thousands of them, and nobody minds.
 pub(super) const NOTABLE: Duration = Duration::from_millis(50);
 
-/// What one device sent and what was acknowledged, in as many words as it had connections and noticed
+/// A device's sent and acknowledged messages, in as many words as it had connections and noticed
 /// waits, however many messages that were.
 ///
 /// Messages are numbered from 0, and acknowledged in order.
@@ -25,7 +25,7 @@ pub(crate) struct Journal {
     acked: u64,
     /// Since when the device has had something to send that is not acknowledged.
     waits_since: Option<Instant>,
-    /// Of the devices that it shares a partition with, if that is known; else its own.
+    /// Shared with the devices of its partition, if that is known; else its own.
     pub(crate) flow: Arc<Flow>,
     /// Whether it has told of something that it sent and that is not acknowledged.
     is_owed: bool,

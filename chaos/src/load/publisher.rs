@@ -20,7 +20,7 @@ const RECONNECT: Duration = Duration::from_millis(50);
 /// How long a device waits for its last acknowledgements, and for a node that does not come back.
 const FAREWELL: Duration = Duration::from_secs(20);
 
-/// What others may know about a device while it runs.
+/// The state of a running device that other tasks may read.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     acked: AtomicU64,
@@ -114,7 +114,7 @@ impl Publisher {
                     break;
                 }
                 Err(error) => {
-                    // What was not acknowledged goes again as soon as there is a connection.
+                    // Unacknowledged messages are sent again as soon as there is a connection.
                     if self.journal.is_owed() {
                         turns.hurry();
                     }
@@ -160,7 +160,7 @@ impl Publisher {
         let mut waiting: VecDeque<Ack> = VecDeque::new();
         while !*stopped.borrow() {
             tokio::select! {
-                // What was acknowledged before the connection broke still counts.
+                // Acknowledgements from before the connection broke still count.
                 biased;
                 acked = oldest(&mut waiting), if !waiting.is_empty() => {
                     acked?;

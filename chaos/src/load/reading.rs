@@ -27,7 +27,7 @@ pub(crate) struct Reading {
     over: watch::Sender<bool>,
 }
 
-/// What was read.
+/// The events that were read.
 #[derive(Debug, Default)]
 pub(crate) struct Read {
     pub(crate) telemetry: Stored,
@@ -75,9 +75,9 @@ impl Reading {
 }
 
 impl Read {
-    fn take(&mut self, event: &Event) -> anyhow::Result<()> {
+    fn add_event(&mut self, event: &Event) -> anyhow::Result<()> {
         if event.is_telemetry() {
-            self.telemetry.take(event);
+            self.telemetry.add_event(event);
             return Ok(());
         }
         if let Some(device) = event.property("deviceId") {
@@ -96,7 +96,7 @@ async fn read(
     let (mut all, mut next) = (Read::default(), None);
     let (mut turn, mut failures) = (usize::from(partition), 0);
     loop {
-        // What was acknowledged before a request is in its answer.
+        // A response has every event that was acknowledged before the request.
         let is_over = *over.borrow_and_update();
         let node = &nodes[turn % nodes.len()];
         let from = next.map_or("from=earliest".to_owned(), |next: u64| {
@@ -123,7 +123,7 @@ async fn read(
             );
         }
         for event in &page.events {
-            all.take(event)?;
+            all.add_event(event)?;
         }
         if page.events.is_empty() && is_over {
             return Ok(all);

@@ -10,7 +10,7 @@ pub struct Stalls {
     pub longest: Duration,
     /// The device that it hit.
     pub device: String,
-    /// Of the device in the middle.
+    /// The median over all devices.
     pub median: Duration,
 }
 

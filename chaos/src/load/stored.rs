@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use crate::harness::Event;
 
-/// What the event stream holds of telemetry: for each device which connection stored which numbers, in the
+/// The telemetry in the event stream: for each device which connection stored which numbers, in the
 /// order of storage. That is a few words per connection when all is well.
 #[derive(Debug, Default)]
 pub(crate) struct Stored {
@@ -24,7 +24,7 @@ pub(crate) struct Run {
 
 impl Stored {
     /// Takes in the next event of a partition.
-    pub(crate) fn take(&mut self, event: &Event) {
+    pub(crate) fn add_event(&mut self, event: &Event) {
         self.events += 1;
         let Some((number, connection)) = parse(event) else {
             self.odd
@@ -46,7 +46,7 @@ impl Stored {
         self.odd.extend(other.odd);
     }
 
-    /// What is stored of a device, given away.
+    /// Removes and returns the stored telemetry of a device.
     pub(crate) fn remove(&mut self, device: &str) -> Vec<Run> {
         self.devices.remove(device).unwrap_or_default()
     }

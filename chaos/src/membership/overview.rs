@@ -5,7 +5,7 @@ use crate::harness::{ClusterStatus, PartitionStatus};
 /// Copies of each partition that the hub wants.
 const REPLICATION: usize = 3;
 
-/// What all members say, put together: a node knows leader and voters only of the partitions that it
+/// The status of all members, merged: a node knows leader and voters only of the partitions that it
 /// holds.
 #[derive(Debug)]
 pub(crate) struct Overview {
@@ -22,7 +22,7 @@ impl Overview {
     /// and agree on a leader, and no member leads or holds two more than another.
     ///
     /// # Errors
-    /// What is not so yet, in words.
+    /// The conditions that are not met yet, in words.
     pub(crate) fn settled(&self) -> Result<(), String> {
         let members: BTreeSet<u64> = self.views.keys().copied().collect();
         let mut led: BTreeMap<u64, usize> = members.iter().map(|id| (*id, 0)).collect();

@@ -12,7 +12,7 @@ pub(super) struct Span {
     pub(super) victim: Option<u64>,
     pub(super) begin: Instant,
     pub(super) end: Instant,
-    /// What else is worth telling.
+    /// Further remarks for the report.
     pub(super) note: String,
 }
 

@@ -14,7 +14,7 @@ use super::{FOUNDERS, MOST, Plan};
 
 /// For what must happen; a machine that compiles next to it takes longer.
 const PATIENCE: Patience = Patience::seconds(60);
-/// What a founder says while it is alone, and what a further node says before it is taken in.
+/// The readiness texts of a founder that is alone, and of a further node before it is admitted.
 const UNFORMED: &str = "waiting for the cluster to be formed";
 const NOT_JOINED: &str = "waiting for `roost cluster join";
 /// Exit status of a node that the cluster refuses.

@@ -33,7 +33,7 @@ impl BackEnd {
     }
 
     /// Sends a request once, to the next node.
-    pub(super) async fn ask(
+    pub(super) async fn send_request(
         &mut self,
         request: impl FnOnce(&ServiceClient) -> RequestBuilder,
     ) -> Outcome<Answer> {
@@ -87,7 +87,7 @@ impl<A> Outcome<A> {
 }
 
 impl Answer {
-    /// What a twin's document says of its versions.
+    /// The versions in a twin's document.
     pub(super) fn seen(&self) -> Seen {
         let number = |value: &Value| value.as_u64().unwrap_or_default();
         let properties = &self.body["properties"];

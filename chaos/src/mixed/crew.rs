@@ -18,7 +18,7 @@ use super::workload::feedback::{self, Feedback};
 use super::workload::{access, desired, entry, message, method, read, swap, takeover};
 use crate::harness::{Fleet, Patience, ServiceClient, Trust, until};
 
-/// Who writes desired properties of one device without looking, and as many who look.
+/// Unconditional writers of one device's desired properties; there are as many conditional ones.
 const WRITERS: usize = 2;
 const REPORT: Duration = Duration::from_millis(100);
 const WRITE: Duration = Duration::from_millis(50);
@@ -41,7 +41,7 @@ const QUIET: Patience = Patience::seconds(40);
 #[derive(Debug)]
 pub(super) struct Crew {
     pub(super) ledgers: Vec<Arc<Ledger>>,
-    /// Of devices whose device side is the Python SDK.
+    /// The same for devices whose device side is the Python SDK.
     pub(super) sdk_ledgers: Vec<Arc<Ledger>>,
     pub(super) feedback: Arc<Feedback>,
     pub(super) nodes: Arc<[ServiceClient]>,
@@ -270,7 +270,7 @@ impl Crew {
         }
     }
 
-    /// What each node answers to the same question.
+    /// Each node's response to the same request.
     pub(super) async fn ask_all(&self, path: &str) -> anyhow::Result<Vec<Value>> {
         let mut answers = Vec::new();
         for node in self.nodes.iter() {

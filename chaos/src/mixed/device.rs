@@ -74,7 +74,7 @@ impl Device {
                 client.disconnect().await;
                 return;
             };
-            // What came was acknowledged, and will not come again.
+            // Received messages were acknowledged, and will not come again.
             client.abort();
             while let Some(message) = client.next_message().await {
                 if let Some(Topic::Message) = Topic::parse(&message.topic) {
@@ -123,7 +123,7 @@ impl Device {
                 biased;
                 () = past(stage, Stage::Rest) => return Ok(()),
                 message = client.next_message() => match message {
-                    Some(message) => self.take(client, connection, &message).await.map_err(text)?,
+                    Some(message) => self.handle_message(client, connection, &message).await.map_err(text)?,
                     None => return Err(client.closed().await.to_string()),
                 },
                 true = turns.next(), if working => self.report(client).await.map_err(text)?,
@@ -160,7 +160,7 @@ impl Device {
         Ok(())
     }
 
-    async fn take(
+    async fn handle_message(
         &mut self,
         client: &Client,
         connection: usize,
@@ -238,7 +238,7 @@ impl Device {
         self.ledger.reports.note(number, begun, outcome);
     }
 
-    /// What was not answered on a connection will not be.
+    /// A request that was not answered on its connection never will be.
     fn forget(&mut self) {
         self.reading = None;
         if let Some((number, begun)) = self.waiting.take() {

@@ -9,17 +9,17 @@ pub(super) struct History {
 /// One change of a twin.
 #[derive(Debug)]
 pub(super) struct Change {
-    /// Of the whole twin.
+    /// The version of the whole twin.
     pub(super) version: u64,
     pub(super) desired: Option<Section>,
     pub(super) reported: Option<Section>,
 }
 
-/// What a change did to one section, and what the section was then.
+/// A change of one section, and the section after it.
 #[derive(Debug)]
 pub(super) struct Section {
     pub(super) version: u64,
-    /// What was written; null for what was removed.
+    /// The written properties; null for removed ones.
     pub(super) patch: Map<String, Value>,
     /// All properties after it.
     pub(super) after: Map<String, Value>,

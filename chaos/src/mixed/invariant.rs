@@ -1,4 +1,4 @@
-//! What must hold, one promise per file. Each looks at all that is known of one device, and tells what
+//! The invariants, one promise per file. Each looks at all that is known of one device, and tells what
 //! is broken in words.
 
 mod acked;
@@ -42,7 +42,7 @@ pub(super) struct Facts<'a> {
     pub(super) batches: &'a [Batch],
     /// Its registry entry in the end, as each node tells it.
     pub(super) entries: &'a [Value],
-    /// What is stored of the identity that is always connected anew, of the guest, and of the device itself.
+    /// The stored events of the identity that is always connected anew, of the guest, and of the device itself.
     pub(super) rivals: &'a [Run],
     pub(super) visits: &'a [Run],
     pub(super) telemetry: &'a [Run],
@@ -52,7 +52,7 @@ pub(super) struct Facts<'a> {
 
 type Invariant = fn(&Facts<'_>, &mut Findings);
 
-/// What a device's invariants have found.
+/// The findings of a device's invariants.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) broken: Vec<String>,

@@ -1,4 +1,4 @@
-//! What somebody asked for, and what is known of its outcome.
+//! A client's attempts, each with its outcome as far as that is known.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -112,7 +112,7 @@ impl<Q, A> Journal<Q, A> {
 }
 
 impl<Q, A> Attempt<Q, A> {
-    /// What the hub said when it was done.
+    /// The hub's answer, if the attempt was acknowledged.
     pub(super) fn acked(&self) -> Option<&A> {
         match &self.outcome {
             Outcome::Acked(answer) => Some(answer),

@@ -14,29 +14,29 @@ pub(super) struct Ledger {
     pub(super) device: DeviceId,
     /// The device's own, of reported properties.
     pub(super) reports: Journal<u64, u64>,
-    /// Of desired properties, in any case; one journal per writer.
+    /// Unconditional writes of desired properties; one journal per writer.
     pub(super) desired: Vec<Journal<Mark, Seen>>,
-    /// Of desired properties, if the tag is still the same; one journal per writer.
+    /// Writes of desired properties with `If-Match`; one journal per writer.
     pub(super) swaps: Vec<Journal<Swap, Seen>>,
-    /// Of the whole twin, by a back end and by the device.
+    /// Reads of the whole twin, by a back end and by the device.
     pub(super) reads: Journal<(), Seen>,
-    /// Of messages to the device, by their ids.
+    /// Messages to the device, by their ids.
     pub(super) messages: Journal<String, u64>,
-    /// Of direct methods, by the ids in their payloads.
+    /// Calls of direct methods, by the ids in their payloads.
     pub(super) methods: Journal<String, Value>,
     pub(super) sent: Mutex<Sent>,
-    /// Of the device's registry entry; one journal per writer, with the count that each was told.
+    /// Operations on the device's registry entry; one journal per writer, with the count that each was told.
     pub(super) entries: Vec<Journal<EntryCall, u64>>,
     /// Sessions of an identity that is always connected anew.
     pub(super) rivals: Sessions,
-    /// Of the status of a guest, and the guest's sessions.
+    /// Changes of a guest's status, and the guest's sessions.
     pub(super) access: Journal<Access, ()>,
     pub(super) visits: Sessions,
     /// Telemetry of a device that is an SDK's, by its number.
     pub(super) telemetry: Journal<u64, ()>,
 }
 
-/// What somebody did with a registry entry.
+/// An operation on a registry entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum EntryCall {
     Read,
@@ -73,13 +73,13 @@ pub(super) struct Swap {
 /// Versions of a twin that somebody was told.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Seen {
-    /// Of the whole twin; a device is not told.
+    /// The version of the whole twin; a device is not told.
     pub(super) version: Option<u64>,
     pub(super) desired: u64,
     pub(super) reported: u64,
 }
 
-/// What the hub sent to a device.
+/// The hub's deliveries to a device.
 #[derive(Debug, Default)]
 pub(super) struct Sent {
     pub(super) connections: Vec<Connection>,
@@ -167,7 +167,7 @@ impl Ledger {
         ]
     }
 
-    /// What was acknowledged so far, by kind.
+    /// Counts the operations that were acknowledged so far, by kind.
     pub(super) fn acked(&self) -> [u64; Self::KINDS] {
         [
             self.reports.acked(),

@@ -15,7 +15,7 @@ const RETURN: Patience = Patience::seconds(60);
 /// A connection may break a moment after the node at its other end was killed.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// What was done in one round.
+/// The record of one round.
 #[derive(Debug, Clone)]
 pub struct Hit {
     pub victim: u64,

@@ -1,4 +1,4 @@
-//! What was attempted, without what matters to the invariants only.
+//! An attempt, without the details that only the invariants need.
 
 use tokio::time::Instant;
 

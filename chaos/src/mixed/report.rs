@@ -27,7 +27,7 @@ pub struct Report {
     pub hits: Vec<Hit>,
     /// Attempts by kind of work.
     pub tallies: Vec<(&'static str, Tally)>,
-    /// What the invariants have looked at.
+    /// The extent of the invariants' checks.
     pub evidence: Evidence,
     /// Telemetry in the background.
     pub telemetry: Findings,

@@ -1,4 +1,4 @@
-/// What the topic of a message to a device says.
+/// Parses the topic of a message to a device.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Topic<'a> {
     /// The answer to a request about the twin; `version` is that of the reported properties.

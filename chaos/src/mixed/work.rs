@@ -48,11 +48,11 @@ pub(crate) struct Work {
     begin: Instant,
 }
 
-/// What is left of finished work.
+/// The records of finished work.
 #[derive(Debug)]
 pub(crate) struct Done {
     pub(crate) report: Report,
-    /// Of those who only send telemetry.
+    /// The journals of the devices that only send telemetry.
     pub(crate) journals: Vec<Journal>,
     /// Everything else that was attempted, in the order in which it was begun.
     pub(crate) operations: Vec<Operation>,
@@ -115,7 +115,7 @@ impl Work {
     /// must be there. Connections may have broken for the reasons in `excuses`.
     ///
     /// # Errors
-    /// What is stored cannot be read.
+    /// The stored data cannot be read.
     pub(crate) async fn finish(
         mut self,
         fleet: &Fleet,

@@ -1,4 +1,4 @@
-//! Who does what: one kind of work per file. Everyone attempts one thing after the other and notes
+//! The clients: one kind of work per file. Each attempts one thing after the other and notes
 //! what came of it.
 
 pub(super) mod access;

@@ -8,7 +8,7 @@ use super::goal::{Goal, Goals};
 use super::strike::{Hold, Strike};
 use crate::load::{Journal, Stalls};
 
-/// What devices saw of one fault, from its beginning until all was as before.
+/// The devices' view of one fault, from its beginning until all was as before.
 #[derive(Debug, Clone)]
 pub struct Glimpse {
     pub fault: Fault,
@@ -39,7 +39,7 @@ impl Availability {
         }
     }
 
-    /// What was missed, in words; nothing when goals are only told.
+    /// The missed goal, in words; nothing when goals are only reported.
     pub(super) fn missed(&self, goals: Goals) -> Vec<String> {
         let Goals::Times(times) = goals else {
             return Vec::new();

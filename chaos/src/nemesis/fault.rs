@@ -1,4 +1,4 @@
-//! What can be done to a cluster: one fault per file. Each waits until the others get on without the
+//! The faults of real clusters, one per file. Each waits until the others get on without the
 //! nodes that it hits, stays for a while, looks whether it has taken hold, and takes itself away.
 
 mod bandwidth;

@@ -1,4 +1,4 @@
-//! What devices should hardly notice, and what is made of it.
+//! Goals for how long devices wait during a fault, and how they are enforced.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const GOALS: [(Fault, Duration); 4] = [
     (Fault::RollingRestart, Duration::from_millis(500)),
 ];
 
-/// What is made of a device that waited for longer than the goal.
+/// The consequence of a wait that is longer than the goal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Goals {
     /// The run has failed if it waited for more than so many times the goal: once on a machine that has nothing

@@ -1,4 +1,4 @@
-//! What the nodes stand on: networks, disks and clocks that can be broken, as far as this machine permits.
+//! The nodes' environment: networks, disks and clocks that can be broken, as far as this machine permits.
 
 mod burden;
 mod disks;

@@ -55,7 +55,7 @@ impl History {
         Ok(self.file.flush()?)
     }
 
-    /// What a device or one of its back ends attempted.
+    /// An attempt of a device or of one of its back ends.
     ///
     /// # Errors
     /// The file cannot be written.

@@ -5,7 +5,7 @@ use super::{Fault, Goals};
 use crate::harness::Logs;
 use crate::load::Pace;
 
-/// What is done to which cluster.
+/// The cluster, the load and the faults of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// Nodes of the cluster, three to nine.
@@ -20,9 +20,9 @@ pub struct Plan {
     pub pace: Pace,
     /// Each is brought about once at least, and again in the same order while there is time.
     pub faults: Vec<Fault>,
-    /// Those that must take hold even where the machine does not permit them: the run has failed then.
+    /// Faults that must take hold even where the machine does not permit them, or the run fails.
     pub required: Vec<Fault>,
-    /// What is made of devices that wait for too long.
+    /// The consequence of devices that wait for too long.
     pub goals: Goals,
     /// No fault is begun after this time.
     pub time: Duration,

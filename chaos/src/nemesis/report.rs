@@ -19,9 +19,9 @@ use timeline::Timeline;
 pub struct Report {
     pub strikes: Vec<Strike>,
     pub availability: Availability,
-    /// What everybody's work has shown; nothing if it could not be brought to its end.
+    /// The report of the mixed workload; none if it could not be brought to its end.
     pub work: Option<mixed::Report>,
-    /// What was missing on this machine.
+    /// The capabilities that this machine lacks.
     pub limits: Vec<String>,
     required: Vec<Fault>,
     goals: Goals,

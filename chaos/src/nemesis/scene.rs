@@ -78,7 +78,7 @@ impl Scene {
         let mut places: Vec<(u64, usize)> = self.nodes.iter().map(with).collect();
         let turn = self.chance.below(places.len() as u64);
         let count = places.len() as u64;
-        // Those that lead equally many take turns by chance.
+        // Nodes that lead equally many take turns by chance.
         places.sort_by_key(|(place, led)| (usize::MAX - led, (place + turn) % count));
         Ok(places)
     }
@@ -89,7 +89,7 @@ impl Scene {
         places.first().copied().context("the roster is empty")
     }
 
-    /// Somebody to ask who is not in one of these places.
+    /// A client of a node that is in none of these places.
     pub(super) fn witness(&self, without: &[u64]) -> anyhow::Result<ServiceClient> {
         let mut others = self.nodes.iter();
         let found = others.find(|(place, _)| !without.contains(place));

@@ -20,7 +20,7 @@ pub enum Hold {
     Indeterminate(String),
 }
 
-/// What a fault did, by the one who brought it about.
+/// The effects of a fault, as its injector reports them.
 #[derive(Debug, Clone)]
 pub(super) struct Hit {
     /// The places of the nodes that it hit; what happens at others is held against the hub.
@@ -29,7 +29,7 @@ pub(super) struct Hit {
     /// It was taken away.
     pub(super) ended: Instant,
     pub(super) hold: Hold,
-    /// What was seen.
+    /// The observations, in words.
     pub(super) note: String,
 }
 

@@ -1,4 +1,4 @@
-//! What a healed cluster says when it is asked for everything that it keeps.
+//! Reads everything that a hub of a healed cluster keeps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use roost_actors::{HubClient, HubError, ReadFrom};
 use roost_model::{
     ConnectionEpoch, DeviceId, ErrorCode, Identity, MessageSource, PartitionId, Record,
-    SequenceNumber, Timestamp,
+    SequenceNumber, Timestamp, UnitId,
 };
 
 use super::history::Operation;
@@ -34,6 +34,8 @@ pub(super) struct Audit {
     pub(super) doubts: Doubts,
     /// For how long the hub keeps events.
     pub(super) retention: Duration,
+    /// The hub was deleted: `events` has those that were seen before, and anything may be missing.
+    pub(super) is_deleted: bool,
 }
 
 /// Where an event stands.
@@ -88,16 +90,16 @@ impl StoredEvent {
 }
 
 /// Is filled when the answers are there.
-pub(super) type Answer = Arc<Mutex<Option<Audit>>>;
+pub(super) type PendingAudit = Arc<Mutex<Option<Audit>>>;
 
-/// Asks at this node; goes on trying.
-pub(super) fn begin(node: &SimNode) -> Answer {
-    let answer = Answer::default();
-    if let Some(services) = node.services() {
+/// Reads everything of a hub through this node, and retries until that succeeds.
+pub(super) fn begin(node: &SimNode, hub: UnitId) -> PendingAudit {
+    let answer = PendingAudit::default();
+    if let Some(services) = node.services_of(hub) {
         let (hub, filled) = (services.system.hub(), Arc::clone(&answer));
         node.spawn(async move {
             loop {
-                match ask(&hub).await {
+                match read_hub(&hub).await {
                     Ok(audit) => {
                         *filled.lock() = Some(audit);
                         return;
@@ -111,7 +113,7 @@ pub(super) fn begin(node: &SimNode) -> Answer {
     answer
 }
 
-async fn ask(hub: &HubClient) -> anyhow::Result<Audit> {
+async fn read_hub(hub: &HubClient) -> anyhow::Result<Audit> {
     let mut audit = Audit::default();
     for partition in (0..hub.partition_count()).map(PartitionId) {
         let end = hub.partition_info(partition).await?.next_sequence;

@@ -30,12 +30,12 @@ pub(super) struct NodeClock {
     machine: Arc<Mutex<Machine>>,
 }
 
-/// What makes a machine's clocks differ from the world's.
+/// The errors of a machine's clocks.
 #[derive(Debug)]
 struct Machine {
     /// By how many milliseconds somebody has set the wall clock wrong.
     ahead: i64,
-    /// What a virtual machine has missed of its wall clock, in milliseconds, and until when.
+    /// Milliseconds by which a paused virtual machine's wall clock is behind, and until when.
     missed: (u64, u64),
     /// How much faster than the world's time the uptime goes, in millionths.
     drift: i64,
@@ -51,7 +51,7 @@ impl WorldTime {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// What a clock says that is right.
+    /// The true date.
     pub(super) fn date(&self) -> Timestamp {
         date(self.now())
     }
@@ -62,7 +62,7 @@ impl WorldTime {
     }
 }
 
-/// What a clock that is right says at a moment of the world.
+/// The true date at a moment of the world.
 pub(super) fn date(moment: u64) -> Timestamp {
     Timestamp(BEGINNING + moment)
 }
@@ -95,7 +95,7 @@ impl NodeClock {
         self.machine.lock().ahead_at(self.world.now())
     }
 
-    /// What the wall clock would say if it were right.
+    /// The true date.
     pub(super) fn right(&self) -> Timestamp {
         self.world.date()
     }

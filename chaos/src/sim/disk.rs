@@ -13,7 +13,7 @@ use roost_engine::{LogDrive, StateStore};
 
 use super::random::Random;
 
-/// What disks write at once.
+/// Bytes that a disk writes atomically.
 const PAGE: u64 = 4096;
 /// How long an fsync takes on a good disk at most, in milliseconds.
 const USUAL_SYNC: u64 = 2;
@@ -39,9 +39,10 @@ pub(super) struct Disk {
     damaged: bool,
 }
 
-/// The file that a log database writes to, from its start to its end.
+/// The file that a log database writes to at the moment.
 #[derive(Debug)]
 struct LogFile {
+    folder: PathBuf,
     name: OsString,
     file: File,
     /// How much of it has been synced.
@@ -52,7 +53,7 @@ struct LogFile {
     refused: bool,
 }
 
-/// What a crash leaves of what was written.
+/// The data that a crash loses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Loss {
     /// Nothing is lost: the process was killed, the kernel went on.
@@ -67,7 +68,7 @@ pub(super) enum Loss {
     FlippedBit,
 }
 
-/// What a node keeps on its disk.
+/// One of a node's two databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Database {
     Log,
@@ -164,6 +165,7 @@ impl Disk {
         self.busy_until = None;
         self.hangs = false;
         self.log = Some(LogFile {
+            folder: log.to_owned(),
             name: path.file_name().unwrap_or_default().to_owned(),
             synced: file.metadata()?.len(),
             file,
@@ -208,6 +210,17 @@ impl Disk {
         }
     }
 
+    /// Follows the log to a new write-ahead file. The removal of a hub's groups begins one: it waits for an fsync and
+    /// then flushes the old file to tables. To be called after the process has run, before [`Disk::note_syncs`].
+    pub(super) fn follow_rotation(&mut self, drive: &LogDrive) -> anyhow::Result<()> {
+        if let Some(log) = self.log.as_mut().filter(|log| log.syncs != drive.syncs()) {
+            let path = newest_log(&log.folder)?;
+            log.name = path.file_name().unwrap_or_default().to_owned();
+            log.file = File::open(path)?;
+        }
+        Ok(())
+    }
+
     /// Notes what is on the disk for good. Some fsyncs are asked for and waited for at once.
     pub(super) fn note_syncs(&mut self, drive: &LogDrive) -> io::Result<()> {
         if let Some(log) = &mut self.log
@@ -220,8 +233,12 @@ impl Disk {
 
     /// Takes from a copy of the log database, made at the moment of a crash, what is lost.
     pub(super) fn crash(&mut self, copied_log: &Path, loss: Loss) -> anyhow::Result<()> {
-        let path = newest_log(copied_log)?;
         let log = self.log.take().context("nothing was mounted")?;
+        // An empty file has nothing to lose, and a copy may lack it.
+        if log.file.metadata()?.len() == 0 {
+            return Ok(());
+        }
+        let path = newest_log(copied_log)?;
         ensure!(
             path.file_name() == Some(&log.name),
             "the log has gone on to another file, of which nobody knows what was synced"

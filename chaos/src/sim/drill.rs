@@ -10,7 +10,7 @@ use super::world::World;
 
 /// Nodes ask each other once a second, and need two answers when a link is new.
 const NAMING: Duration = Duration::from_secs(10);
-/// How long the clock stays wrong: whoever goes by it drops events and messages meanwhile.
+/// How long the clock stays wrong: a node that goes by it drops events and messages meanwhile.
 const WRONG: Duration = Duration::from_secs(2);
 /// By how many milliseconds it is off: from ten seconds to ten years.
 const SMALLEST: u64 = 10_000;

@@ -1,6 +1,6 @@
-//! What happened in a run, in one order: what clients asked, what they heard, what was broken.
+//! The history of a run, in one order: calls, their outcomes, and faults.
 //!
-//! What is printed of a history is what a seed must give twice, byte for byte.
+//! Two runs of a seed must print the same history, byte for byte.
 
 mod call;
 
@@ -8,17 +8,19 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roost_model::NodeId;
+use roost_model::{NodeId, UnitId};
 
 use super::clock::WorldTime;
 pub use call::{Access, Call, End, Outcome, Register, Value};
 
-/// A run's history. Cheap to clone; all parts of a run write into one.
+/// The history of one hub; that of the first hub also has the cluster's operations. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct History {
     time: WorldTime,
     /// Whether every line is printed at once.
     echo: bool,
+    /// Begins every printed line; names the hub, unless it is the first one.
+    prefix: Arc<str>,
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -34,7 +36,7 @@ struct Inner {
 pub struct Operation {
     /// The node whose client it was.
     pub node: NodeId,
-    /// What it asked for.
+    /// The client's call.
     pub call: Call,
     /// When it asked.
     pub invoked: u64,
@@ -44,7 +46,7 @@ pub struct Operation {
     pub asked_at: u64,
     /// The world's time when it was answered, in milliseconds; the end of time when it never was.
     pub answered_at: u64,
-    /// What it heard.
+    /// The outcome that the client saw.
     pub outcome: Outcome,
 }
 
@@ -60,7 +62,20 @@ pub struct Open {
 impl History {
     pub(super) fn new(time: WorldTime, echo: bool) -> History {
         let inner = Arc::default();
-        History { time, echo, inner }
+        History {
+            time,
+            echo,
+            prefix: Arc::default(),
+            inner,
+        }
+    }
+
+    /// An empty history for a further hub of the same world.
+    pub(super) fn for_hub(&self, hub: UnitId) -> History {
+        History {
+            prefix: format!("[hub {hub}] ").into(),
+            ..History::new(self.time.clone(), self.echo)
+        }
     }
 
     /// The world's time.
@@ -102,7 +117,7 @@ impl History {
     fn write(&self, inner: &mut Inner, line: fmt::Arguments<'_>) {
         inner.moment += 1;
         if self.echo {
-            println!("{:>6} {line}", self.time.now());
+            println!("{:>6} {}{line}", self.time.now(), self.prefix);
         }
     }
 }
@@ -110,7 +125,7 @@ impl History {
 // === impl Operation ===
 
 impl Operation {
-    /// What it answered, if it was done for sure.
+    /// Its result, if it was done for sure.
     pub fn value(&self) -> Option<&Value> {
         match &self.outcome {
             Outcome::Done(value) => Some(value),

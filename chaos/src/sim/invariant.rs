@@ -1,4 +1,4 @@
-//! What must hold of a run, one promise per file. Each looks at the whole history and at what the
+//! The invariants of a run, one promise per file. Each looks at a hub's whole history and at what the
 //! healed cluster says in the end, and names every breach that it finds.
 
 mod credentials;
@@ -6,6 +6,7 @@ mod dates;
 mod durable;
 mod feedback;
 mod fence;
+mod isolation;
 mod messages;
 mod methods;
 mod notices;
@@ -19,11 +20,14 @@ mod sessions;
 mod testing;
 mod upgrade;
 
+use roost_model::UnitId;
+
 use super::audit::Audit;
 use super::history::Operation;
 use super::world::World;
 use messages::Facts;
 
+pub(super) use isolation::{check_meta, leftovers};
 pub(super) use replicas::{are_level as replicas_are_level, check as check_replicas};
 
 /// A promise, held against what clients saw.
@@ -47,7 +51,7 @@ const CHECKS: &[(&str, Check)] = &[
         notices::check,
     ),
     ("a method is performed once at most", methods::check),
-    ("who is turned away stays out", revocation::check),
+    ("a disabled or deleted device stays out", revocation::check),
     (
         "what was decided in one term is not written in another",
         fence::check,
@@ -61,27 +65,32 @@ const CHECKS: &[(&str, Check)] = &[
     ),
 ];
 
-/// Of what the world has seen itself.
+const ISOLATION: &str = "no hub sees anything of another";
+/// Promises that the world checks while it runs.
 const TIME: &str = "nodes know the time while most clocks are right";
 const ORDER_OF_DATES: &str = "dates of events never go back";
 
 /// Whether senders were told of every message that has come to an end.
-pub(super) fn all_is_told(world: &World, audit: &Audit) -> bool {
-    let operations = world.history().operations();
-    let facts = Facts::new(&operations, &audit.doubts);
-    feedback::untold(&facts, &operations, audit)
-        .next()
-        .is_none()
+pub(super) fn is_feedback_complete(operations: &[Operation], audit: &Audit) -> bool {
+    let facts = Facts::new(operations, &audit.doubts);
+    feedback::untold(&facts, operations, audit).next().is_none()
 }
 
-/// Every breach of every promise that is about what clients saw.
-pub(super) fn check_all(world: &World, audit: &Audit) -> Vec<String> {
-    let operations = world.history().operations();
+/// Every breach of a promise to the clients of one hub.
+pub(super) fn check_hub(hub: UnitId, operations: &[Operation], audit: &Audit) -> Vec<String> {
+    let found = CHECKS
+        .iter()
+        .map(|(promise, check)| (*promise, check(operations, audit)));
     let mut breaches = Vec::new();
-    for (promise, check) in CHECKS {
-        let found = check(&operations, audit);
-        breaches.extend(found.into_iter().map(|what| format!("{promise}: {what}")));
+    for (promise, found) in found.chain([(ISOLATION, isolation::check(hub, operations, audit))]) {
+        breaches.extend(found.iter().map(|what| format!("{promise}: {what}")));
     }
+    breaches
+}
+
+/// Every breach of a promise about the cluster's time.
+pub(super) fn check_time(world: &World) -> Vec<String> {
+    let mut breaches = Vec::new();
     let told = |promise, what: &String| format!("{promise}: {what}");
     let time = world.timekeeping.breaches().iter();
     breaches.extend(time.map(|what| told(TIME, what)));

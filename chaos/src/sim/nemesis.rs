@@ -1,4 +1,4 @@
-//! What breaks a simulated world, and puts it right again.
+//! The nemesis injects faults into a simulated world, and removes them again.
 
 mod fault;
 
@@ -32,7 +32,7 @@ const LARGEST_BEFORE: u64 = 30_000;
 pub(super) struct Nemesis {
     random: Random,
     next_at: u64,
-    /// What lasts, and until when.
+    /// The installed faults, by the time at which they end.
     lasting: BTreeMap<u64, Vec<Fault>>,
 }
 
@@ -182,7 +182,7 @@ impl Nemesis {
     }
 
     fn draw_wrong_clock(&mut self, world: &World, node: NodeId) -> Option<Fault> {
-        // While a node of the release before is there, everybody goes by his own clock.
+        // While a node of the first release is there, every node goes by its own clock.
         let largest = match world.upgrade.is_on() {
             true => LARGEST_BEFORE,
             false => LARGEST,
@@ -204,7 +204,7 @@ impl Nemesis {
     fn leader(&mut self, world: &World) -> Option<NodeId> {
         let partition = PartitionId(self.random.between(0, u64::from(PARTITIONS) - 1) as u16);
         let leads = |services: &super::node::Services| {
-            let handle = services.system.cluster().partition(partition);
+            let handle = services.system.unit().partition(partition);
             handle.is_some_and(|handle| matches!(*handle.role().borrow(), Role::Leader { .. }))
         };
         let services = world.nodes.values().filter_map(|node| node.services());

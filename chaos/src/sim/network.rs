@@ -1,6 +1,6 @@
 //! The network of a simulated world: connections whose bytes take their time, or stay away.
 //!
-//! What a connection carries arrives in order, as with TCP; connections overtake each other. On a
+//! The bytes of a connection arrive in order, as with TCP; connections overtake each other. On a
 //! blocked path bytes wait, as they do while TCP sends them again and again, and neither end is
 //! told. A node that is gone breaks its connections, or falls silent when its power was cut.
 
@@ -46,7 +46,7 @@ struct State {
     wires: Vec<Arc<Wire>>,
 }
 
-/// What paths are like, each from one node to another.
+/// The conditions of the paths, each from one node to another.
 struct Paths {
     random: Random,
     /// Bytes stay away.
@@ -55,7 +55,7 @@ struct Paths {
     slow: BTreeMap<(NodeId, NodeId), u64>,
 }
 
-/// Somebody wants a connection.
+/// A pending attempt to connect.
 struct Dial {
     from: NodeId,
     to: NodeId,
@@ -184,7 +184,7 @@ impl Paths {
 // === impl State ===
 
 impl State {
-    /// Answers a dial, or keeps it while nothing comes through: who dialed gives up some time.
+    /// Answers a dial, or keeps it while the path is blocked: the dialer times out by itself.
     fn connect(&mut self, dial: Dial) {
         let (from, to) = (dial.from, dial.to);
         let blocked = self.paths.are_blocked(from, to) || self.paths.are_blocked(to, from);
@@ -195,7 +195,7 @@ impl State {
             self.dials.push_back(dial);
             return;
         }
-        // What its dialer no longer takes is closed by being dropped.
+        // A stream whose dialer has given up is closed by being dropped.
         let _ = dial.answer.send(self.connected(from, to));
     }
 

@@ -10,11 +10,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use roost_actors::{ActorSystem, Timings};
-use roost_cluster::{Cluster, ClusterConfig, NewUnit, Storage, StorageConfig, blocking};
+use roost_actors::{ActorSystem, Hubs, Timings};
+use roost_cluster::{
+    Cluster, ClusterConfig, NewUnit, PartitionHandle, Storage, StorageConfig, blocking,
+};
 use roost_edge::Edge;
 use roost_engine::LogDrive;
-use roost_model::{HubName, Level, NodeId};
+use roost_model::{HubName, Level, NodeId, UnitId};
 use tokio::runtime::{Builder, Runtime};
 
 use super::clock::NodeClock;
@@ -45,7 +47,7 @@ pub(super) struct SimNode {
     missed: u64,
 }
 
-/// What stands still, and the hub's process with it.
+/// The kind of a pause of the node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standstill {
     /// The process was stopped: its timers are due as soon as it goes on.
@@ -56,7 +58,7 @@ pub(super) enum Standstill {
     VirtualMachine,
 }
 
-/// What a node is configured with.
+/// A node's configuration.
 #[derive(Debug, Clone)]
 pub(super) struct NodePlan {
     pub config: ClusterConfig,
@@ -65,10 +67,12 @@ pub(super) struct NodePlan {
     pub timings: Timings,
 }
 
-/// What a running node offers to its clients. Cheap to clone.
+/// The interfaces that a running node offers to its clients. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Services {
     pub node: NodeId,
+    pub hubs: Hubs,
+    /// The first hub, unless [`SimNode::services_of`] has chosen another one.
     pub system: ActorSystem,
     pub edge: Edge,
 }
@@ -135,9 +139,31 @@ impl SimNode {
         self.life.is_some()
     }
 
-    /// What it offers, once its layers have started.
+    /// Its services, once its layers have started.
     pub(super) fn services(&self) -> Option<&Services> {
         self.life.as_ref()?.services.get()
+    }
+
+    /// The services of one hub, while the node knows that hub.
+    pub(super) fn services_of(&self, hub: UnitId) -> Option<Services> {
+        let services = self.services()?;
+        Some(Services {
+            system: services.hubs.get(hub)?,
+            ..services.clone()
+        })
+    }
+
+    /// Its replicas of a hub's partitions.
+    pub(super) fn replicas(&self, hub: UnitId) -> Vec<PartitionHandle> {
+        let hub = self
+            .services()
+            .and_then(|services| services.hubs.cluster().hub(hub));
+        hub.map(|hub| hub.partitions()).unwrap_or_default()
+    }
+
+    /// Its databases, while it runs.
+    pub(super) fn storage(&self) -> Option<&Storage> {
+        Some(&self.life.as_ref()?.storage)
     }
 
     pub(super) fn clock(&self) -> &NodeClock {
@@ -214,10 +240,10 @@ impl SimNode {
         };
         let ended = Arc::new(OnceLock::new());
         life.ending = Some(Arc::clone(&ended));
-        let system = services.system.clone();
+        let hubs = services.hubs.clone();
         life.runtime.spawn(async move {
-            system.close_sessions();
-            system.cluster().shutdown().await;
+            hubs.close_sessions();
+            hubs.cluster().shutdown().await;
             // Nobody else sets it.
             let _ = ended.set(());
         });
@@ -245,6 +271,7 @@ impl SimNode {
             }
             tokio::time::sleep(STEP).await;
         });
+        self.disk.follow_rotation(&life.drive)?;
         self.disk.note_syncs(&life.drive)?;
         Ok(())
     }
@@ -281,7 +308,7 @@ impl SimNode {
         }
     }
 
-    /// What it does from now on is not held against anybody.
+    /// Ends its service in the history: the invariant `upgrade` no longer counts it.
     pub(super) fn end_service(&mut self) {
         let service = self.life.as_mut().and_then(|life| life.service.take());
         if let Some(service) = service {
@@ -378,9 +405,15 @@ async fn start(
     let transport = Arc::new(network.bind(node));
     let cluster =
         Cluster::start_on(storage, plan.config, transport, Arc::new(clock), plan.unit).await?;
-    let system = ActorSystem::start(cluster, plan.timings);
-    let edge = Edge::new(&system, plan.hub);
-    let offered = Services { node, system, edge };
+    let hubs = Hubs::start(cluster, plan.timings);
+    let system = hubs.first();
+    let edge = Edge::for_hubs(&hubs, plan.hub);
+    let offered = Services {
+        node,
+        hubs,
+        system,
+        edge,
+    };
     // Nobody else sets it.
     let _ = services.set(offered);
     Ok(())

@@ -1,4 +1,4 @@
-//! Who changes what a simulated cluster is made of, as an operator does from some node.
+//! An operator's commands at one node: add a node, remove one, finish the upgrade.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
     let cluster = services.system.cluster().clone();
     let (node, history) = (at.id(), history.clone());
     at.spawn(async move {
-        // Who forms a cluster of new nodes does it by itself.
+        // A cluster that is formed of new nodes raises its level by itself.
         tokio::time::sleep(PATIENCE).await;
         while cluster.meta().borrow().level < Level::NEWEST {
             let open = history.begin(node, Call::FinishUpgrade);

@@ -15,25 +15,25 @@ use roost_model::{
 
 use super::node::NodePlan;
 use super::random::Random;
-use super::world::{HUB, NODES, PARTITIONS};
+use super::world::{HUB, NODES, PARTITIONS, SECOND_HUB};
 
 const PORT: u16 = 7400;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Longer than any clock can be wrong: nothing goes for its age.
-const FOREVER: Duration = Duration::from_secs(1_000 * 365 * 24 * 60 * 60);
+pub(super) const FOREVER: Duration = Duration::from_secs(1_000 * 365 * 24 * 60 * 60);
 
-/// What is special about a world, beside the faults that come and go.
+/// The lasting conditions of a world, beside the faults that come and go.
 #[derive(Debug, Clone)]
 pub(super) struct Conditions {
-    /// How long events are kept.
+    /// How long the first hub keeps events.
     pub(super) retention: Duration,
     /// Whether several clocks may be wrong at once.
     pub(super) clocks_together: bool,
-    /// Whether nodes begin with the release before.
-    pub(super) upgrade: bool,
+    /// The level of the release that nodes begin with.
+    pub(super) initial_level: Level,
 }
 
-/// Those who form a cluster, as the configuration of each names them.
+/// The founders of a cluster, as the configuration of each names them.
 fn peers(ids: &[u64]) -> Vec<PeerConfig> {
     let peer = |id: &u64| PeerConfig {
         id: *id,
@@ -76,6 +76,16 @@ pub(super) fn draw(seed: u64, node_id: u64, founders: &[u64]) -> anyhow::Result<
     })
 }
 
+/// The second hub. It keeps its events for ever, whatever the retention of the first one is.
+pub(super) fn second_hub(partitions: u16) -> anyhow::Result<NewUnit> {
+    let configuration = configuration(HubName::parse(SECOND_HUB)?);
+    Ok(NewUnit {
+        partitions,
+        replication: NODES as u8,
+        settings: HubSettings::new(configuration, BTreeMap::new()),
+    })
+}
+
 // === impl Conditions ===
 
 impl fmt::Display for Conditions {
@@ -87,8 +97,8 @@ impl fmt::Display for Conditions {
         if self.clocks_together {
             f.write_str("; clocks may be wrong together")?;
         }
-        if self.upgrade {
-            f.write_str("; nodes are upgraded")?;
+        if self.initial_level < Level::NEWEST {
+            write!(f, "; nodes are upgraded from level {}", self.initial_level)?;
         }
         Ok(())
     }
@@ -101,11 +111,11 @@ impl Conditions {
         Conditions {
             retention: FOREVER,
             clocks_together: false,
-            upgrade: false,
+            initial_level: Level::NEWEST,
         }
     }
 
-    /// Of the world of a seed. Where the time may be wrong for good reasons nothing goes for its age, so that no
+    /// The conditions of a seed. Where the time may be wrong for good reasons nothing goes for its age, so that no
     /// event may be missed there.
     pub(super) fn draw(seed: u64) -> Conditions {
         let mut random = Random::new(seed, "conditions");
@@ -118,7 +128,11 @@ impl Conditions {
         Conditions {
             retention,
             clocks_together: kind < 10,
-            upgrade: (10..35).contains(&kind),
+            initial_level: match kind {
+                10..20 => Level::FIRST,
+                20..35 => Level(Level::NEWEST.0 - 1),
+                _ => Level::NEWEST,
+            },
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Where simulated disks lie: in memory if the machine permits, and no longer than who uses them.
+//! The folder of simulated disks: in memory if the machine permits, and removed with its process.
 
 use std::fs::{self, File};
 use std::io;
@@ -64,7 +64,7 @@ fn clear_away(parent: &Path) -> io::Result<()> {
         let is_room = entry.file_name().to_string_lossy().starts_with(NAME);
         let lock = File::open(entry.path().join(LOCK));
         if is_room && lock.is_ok_and(|lock| lock.try_lock().is_ok()) {
-            // Somebody else may be at it, too.
+            // Another process may be removing it, too.
             let _ = fs::remove_dir_all(entry.path());
         }
     }

@@ -1,17 +1,20 @@
 //! One run: form a cluster, use it, break it, heal it, and hold it to its promises.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::{Context as _, bail, ensure};
 use roost_cluster::blocking::InPlace;
 
 use super::audit::{self, Audit};
 use super::drill;
+use super::hubs::{Schedule, SimHub, SimHubs};
 use super::invariant;
 use super::nemesis::Nemesis;
 use super::plan::Conditions;
 use super::random::Random;
-use super::workload::Workload;
+use super::workload::Probes;
 use super::world::{NODES, World};
 
 const FORMING: Duration = Duration::from_secs(60);
@@ -28,7 +31,7 @@ const LISTEN_EVERY: u64 = 500;
 /// Between two looks at replicas while the world is being broken.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
-/// What to run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// Everything follows from it.
@@ -41,7 +44,7 @@ pub struct Plan {
     pub echo: bool,
 }
 
-/// What came of it.
+/// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// The run's seed.
@@ -61,10 +64,10 @@ pub fn run(plan: &Plan) -> anyhow::Result<Report> {
     let founders = (1..=NODES).collect();
     let conditions = Conditions::draw(plan.seed);
     let mut world = World::new(founders, conditions, plan.seed, &plan.folder, plan.echo)?;
-    let violations = match story(plan, &mut world) {
-        Ok(violations) => violations,
-        Err(error) => vec![format!("the run came to an end: {error:#}")],
-    };
+    let mut violations = Vec::new();
+    if let Err(error) = run_phases(plan, &mut world, &mut violations) {
+        violations.push(format!("the run came to an end: {error:#}"));
+    }
     Ok(Report {
         seed: plan.seed,
         violations,
@@ -72,107 +75,163 @@ pub fn run(plan: &Plan) -> anyhow::Result<Report> {
     })
 }
 
-/// Gives the promises that were broken; ends early where going on would be useless.
-fn story(plan: &Plan, world: &mut World) -> anyhow::Result<Vec<String>> {
-    let broken = |promise: &str| Ok(vec![promise.to_owned()]);
-    let mut workload = Workload::new(plan.seed, world.history().clone());
+/// Adds broken promises to `violations`; fails where going on would be useless.
+fn run_phases(plan: &Plan, world: &mut World, violations: &mut Vec<String>) -> anyhow::Result<()> {
     world.history().note(&world.conditions);
     world.start_all()?;
-    if !world.run_until(FORMING, |world| world.is_ready())? {
-        return broken("the cluster does not form");
-    }
+    let is_formed = world.run_until(FORMING, |world| world.is_ready())?;
+    ensure!(is_formed, "the cluster does not form");
     world.history().note("formed");
-    workload.set_up(world);
-    if !world.run_until(SETTING_UP, |_| workload.is_set_up())? {
-        return broken("devices cannot be registered");
-    }
+    let mut hubs = SimHubs::new(plan.seed, world, Schedule::draw(plan.seed, plan.duration))?;
+    let is_set_up = world.run_until(SETTING_UP, |world| hubs.set_up(world))?;
+    ensure!(is_set_up, "hubs and devices cannot be set up");
     world.history().note("set up");
     world.upgrade.begin();
-    let mut violations = break_it(plan, world, &mut workload)?;
-
-    let mut probes = workload.probe();
-    if !world.run_until(HEALING, |world| {
-        workload.follow(world);
-        probes.are_over(world)
-    })? {
-        violations.push(format!(
-            "within {HEALING:?} after every fault was taken away, {}",
-            probes.missing()
-        ));
-        return Ok(violations);
-    }
-    world.history().note("serves again");
-    workload.stop();
-    if !world.run_until(ENDING, |_| workload.clients() == 0)? {
-        violations.push(format!("{} clients are stuck", workload.clients()));
-    }
+    violations.extend(inject_faults(plan, world, &mut hubs)?);
+    prove_liveness(world, &mut hubs)?;
+    violations.extend(stop_clients(world, &hubs)?);
     if !world.run_until(HEALING, |world| world.is_upgraded())? {
         violations.push("the upgrade cannot be finished".to_owned());
     }
     let mut random = Random::new(plan.seed, "drill");
     violations.extend(drill::run(world, &mut random)?);
-    violations.extend(look_back(world, &workload)?);
-    Ok(violations)
+    violations.extend(check_promises(world, &hubs)?);
+    Ok(())
 }
 
-/// Asks a cluster that is well for everything that it keeps, and holds it against what happened.
-fn look_back(world: &mut World, workload: &Workload) -> anyhow::Result<Vec<String>> {
-    let mut violations = Vec::new();
-    let mut nodes = world.nodes.values();
-    let Some(node) = nodes.find(|node| world.stays(node.id()) && !node.is_ending()) else {
-        return Ok(vec!["there is no node".to_owned()]);
-    };
-    let answer = audit::begin(node);
-    workload.hear_all(node);
-    if !world.run_until(AUDITING, |_| answer.lock().is_some())? {
-        violations.push("the healed cluster cannot be read".to_owned());
-        return Ok(violations);
-    }
-    let kept = answer.lock().take().unwrap_or_default();
-    let mut audit = Audit {
-        doubts: world.timekeeping.doubts().clone(),
-        retention: world.conditions.retention,
-        ..kept
-    };
-    // Who is still not told then is named by the promise that this breaks.
-    world.run_until(TELLING, |world| {
-        world.time.now().is_multiple_of(LISTEN_EVERY) && invariant::all_is_told(world, &audit)
-    })?;
-    if !world.run_until(AUDITING, |world| invariant::replicas_are_level(world))? {
-        violations.push("replicas do not come to the same position".to_owned());
-    }
-    world.streams.look(&world.nodes, world.time.now())?;
-    let gone = world.streams.gone().cloned();
-    audit.events.extend(gone.map(|event| (event.place, event)));
-    let gone = audit
-        .events
-        .values()
-        .filter(|event| event.gone_at.is_some());
-    let (gone, all) = (gone.count(), audit.events.len());
-    let history = world.history();
-    history.note(format_args!("{gone} of {all} events went for their age"));
-    violations.extend(invariant::check_replicas(world, true));
-    violations.extend(invariant::check_all(world, &audit));
-    Ok(violations)
-}
-
-fn break_it(
+/// Uses and breaks the world for the planned time, and heals it. Returns differences between replicas.
+fn inject_faults(
     plan: &Plan,
     world: &mut World,
-    workload: &mut Workload,
+    hubs: &mut SimHubs,
 ) -> anyhow::Result<Vec<String>> {
     let mut nemesis = Nemesis::new(Random::new(plan.seed, "nemesis"));
     let mut violations = Vec::new();
     let end = world.time.now() + plan.duration.as_millis() as u64;
     let compare_every = COMPARE_EVERY.as_millis() as u64;
     while world.time.now() < end {
-        workload.follow(world);
+        hubs.follow(world);
         nemesis.act(world)?;
         world.step()?;
         if world.time.now().is_multiple_of(compare_every) {
-            violations.extend(invariant::check_replicas(world, false));
+            for hub in hubs.living() {
+                violations.extend(hub.label(invariant::check_replicas(world, hub.id, false)));
+            }
         }
     }
     nemesis.heal(world)?;
     Ok(violations)
+}
+
+/// Waits until every hub that is due exists, and every node has served every device of each.
+pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::Result<()> {
+    hubs.shorten_schedule(world);
+    let mut probes = BTreeMap::new();
+    let serves = world.run_until(HEALING, |world| {
+        hubs.follow(world);
+        let mut serves = hubs.is_settled();
+        for hub in hubs.living().filter(|hub| hub.workload.is_set_up()) {
+            serves &= probes
+                .entry(hub.id)
+                .or_insert_with(|| hub.workload.probe())
+                .are_over(world);
+        }
+        serves
+    })?;
+    if !serves {
+        let mut missing: Vec<String> = hubs
+            .living()
+            .flat_map(|hub| hub.label(probes.get(&hub.id).map(Probes::missing).unwrap_or_default()))
+            .collect();
+        if !hubs.is_settled() {
+            missing.push("the second hub is not set up".to_owned());
+        }
+        let missing = missing.join(", ");
+        bail!("within {HEALING:?} after every fault was taken away, {missing}");
+    }
+    world.history().note("serves again");
+    Ok(())
+}
+
+/// Stops the clients of living hubs; those of deleted hubs must end by themselves. Returns a breach if some do not.
+pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
+    hubs.living().for_each(|hub| hub.workload.stop());
+    world.run_until(ENDING, |_| hubs.clients() == 0)?;
+    let stuck = hubs.all().filter(|hub| hub.workload.clients() > 0);
+    Ok(stuck
+        .map(|hub| {
+            format!(
+                "{} clients of hub {} are stuck",
+                hub.workload.clients(),
+                hub.id
+            )
+        })
+        .collect())
+}
+
+/// Asks a cluster that is well for everything that it keeps, and holds it against what happened.
+pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
+    let mut violations: Vec<String> = hubs.breaches.iter().cloned().collect();
+    for hub in hubs.all() {
+        let mut breaches = Vec::new();
+        let mut audit = audit_hub(world, hub)?;
+        if !hub.is_deleted() {
+            let are_level =
+                |world: &mut World| invariant::replicas_are_level(world, hub.id, hub.partitions);
+            if !world.run_until(AUDITING, are_level)? {
+                breaches.push("replicas do not come to the same position".to_owned());
+            }
+            breaches.extend(invariant::check_replicas(world, hub.id, true));
+        }
+        world
+            .streams
+            .follow_replicas(&world.nodes, world.time.now())?;
+        let gone = world
+            .streams
+            .events(hub.id)
+            .filter(|event| hub.is_deleted() || event.gone_at.is_some());
+        let gone: Vec<_> = gone.map(|event| (event.place, event.clone())).collect();
+        let count = gone.len();
+        audit.events.extend(gone);
+        hub.workload.history().note(format_args!(
+            "{count} of {} events are gone",
+            audit.events.len()
+        ));
+        breaches.extend(invariant::check_hub(hub.id, &hub.operations(), &audit));
+        violations.extend(hub.label(breaches));
+    }
+    if !world.run_until(AUDITING, |world| hubs.leftovers(world).is_empty())? {
+        violations.extend(hubs.leftovers(world));
+    }
+    violations.extend(invariant::check_time(world));
+    Ok(violations)
+}
+
+/// Reads everything that a hub keeps, and waits for the feedback that is due.
+fn audit_hub(world: &mut World, hub: &SimHub) -> anyhow::Result<Audit> {
+    let mut audit = Audit::default();
+    if !hub.is_deleted() {
+        let node = world
+            .nodes
+            .values()
+            .find(|node| world.stays(node.id()) && !node.is_ending());
+        let node = node.context("there is no node")?;
+        let pending = audit::begin(node, hub.id);
+        hub.workload.read_all_feedback(node);
+        world.run_until(AUDITING, |_| pending.lock().is_some())?;
+        audit = pending
+            .lock()
+            .take()
+            .with_context(|| format!("hub {} of the healed cluster cannot be read", hub.id))?;
+    }
+    audit.doubts = world.timekeeping.doubts().clone();
+    audit.retention = hub.retention;
+    audit.is_deleted = hub.is_deleted();
+    // The invariant `feedback` names the messages whose feedback does not come.
+    let begin = world.time.now();
+    world.run_until(TELLING, |world| {
+        (world.time.now() - begin).is_multiple_of(LISTEN_EVERY)
+            && invariant::is_feedback_complete(&hub.operations(), &audit)
+    })?;
+    Ok(audit)
 }

@@ -1,6 +1,7 @@
 //! Worlds in which something certain happens, for what chance seldom brings about.
 
-mod farewell;
+mod drain;
+mod hubs;
 mod leadership;
 mod messages;
 mod methods;
@@ -17,7 +18,7 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use roost_actors::AttachOptions;
 use roost_cluster::blocking::InPlace;
-use roost_cluster::{MetaState, Role};
+use roost_cluster::{FIRST_UNIT, MetaState, Role};
 use roost_edge::{CloseReason, Credential, Session};
 use roost_model::{
     Channel, Channels, ConnectionEpoch, DeviceId, Identity, NodeId, PartitionId, partition_of,
@@ -51,7 +52,7 @@ fn formed_by(founders: Vec<u64>, seed: u64, name: &str) -> World {
 fn is_led(world: &World, partition: PartitionId) -> bool {
     let mut services = world.nodes.values().filter_map(|node| node.services());
     services.any(|services| {
-        let handle = services.system.cluster().partition(partition);
+        let handle = services.system.unit().partition(partition);
         handle.is_some_and(|handle| matches!(*handle.role().borrow(), Role::Leader { .. }))
     })
 }
@@ -113,9 +114,12 @@ fn a_replica_that_is_to_move_votes_after_a_restart_until_its_group_has_let_it_go
 /// A world with its devices.
 fn inhabited(seed: u64, name: &str) -> (World, Workload) {
     let mut world = formed(seed, name);
-    let workload = Workload::new(seed, world.history().clone());
-    workload.set_up(&world);
-    assert!(world.run_until(LIMIT, |_| workload.is_set_up()).unwrap());
+    let mut workload = Workload::new(seed, FIRST_UNIT, world.history().clone(), false);
+    assert!(
+        world
+            .run_until(LIMIT, |world| workload.set_up(world))
+            .unwrap()
+    );
     // Until leaders are where they stay.
     pass(&mut world, 10_000);
     (world, workload)
@@ -149,7 +153,7 @@ fn device() -> Identity {
     Identity::device(DeviceId::parse("d0").unwrap())
 }
 
-/// What a device asks for when it connects.
+/// The options with which a device connects.
 fn options(identity: Identity, credential: Credential) -> AttachOptions {
     AttachOptions {
         identity,
@@ -165,12 +169,7 @@ fn options(identity: Identity, credential: Credential) -> AttachOptions {
 fn leader_and_edge(world: &World) -> (NodeId, NodeId) {
     let partition = partition_of(&device().device, PARTITIONS);
     let leads = |node: &&SimNode| {
-        let handle = node
-            .services()
-            .unwrap()
-            .system
-            .cluster()
-            .partition(partition);
+        let handle = node.services().unwrap().system.unit().partition(partition);
         handle.is_some_and(|handle| matches!(*handle.role().borrow(), Role::Leader { .. }))
     };
     let leader = world.nodes.values().find(leads).unwrap().id();
@@ -249,7 +248,7 @@ fn pass(world: &mut World, milliseconds: u64) {
 fn held(world: &World, leader: NodeId, identity: &Identity) -> Option<ConnectionEpoch> {
     let partition = partition_of(&identity.device, PARTITIONS);
     let services = world.nodes[&leader].services()?;
-    let handle = services.system.cluster().partition(partition)?;
+    let handle = services.system.unit().partition(partition)?;
     let session = handle.reader().session(identity)?;
     Some(session.epoch)
 }
@@ -262,7 +261,7 @@ fn a_session_that_its_leader_has_given_up_ends_at_its_edge_when_it_asks_for_some
     let handle = {
         let services = world.nodes[&leader].services().unwrap();
         let partition = partition_of(&identity.device, PARTITIONS);
-        services.system.cluster().partition(partition).unwrap()
+        services.system.unit().partition(partition).unwrap()
     };
     let Role::Leader { term } = *handle.role().borrow() else {
         panic!("it led a moment ago");

@@ -1,21 +1,20 @@
-//! The event streams of a simulated hub, as their replicas have them while the world goes on: events come, and go when
+//! The event streams of simulated hubs, as their replicas have them while the world goes on: events come, and go when
 //! they are old.
 
 use std::collections::BTreeMap;
 
 use roost_cluster::PartitionHandle;
-use roost_model::{MessageSource, NodeId, PartitionId, SequenceNumber, Timestamp};
+use roost_model::{MessageSource, NodeId, PartitionId, SequenceNumber, Timestamp, UnitId};
 
 use super::audit::StoredEvent;
 use super::node::SimNode;
-use super::world::PARTITIONS;
 
 /// Events that are read at once.
 const AT_ONCE: usize = 10_000;
 
 /// Everything that was ever stored.
-#[derive(Debug)]
-pub(super) struct Streams(Vec<Stream>);
+#[derive(Debug, Default)]
+pub(super) struct Streams(BTreeMap<(UnitId, PartitionId), Stream>);
 
 /// One partition's stream.
 #[derive(Debug)]
@@ -35,39 +34,36 @@ struct Stream {
 // === impl Streams ===
 
 impl Streams {
-    pub(super) fn new() -> Streams {
-        Streams((0..PARTITIONS).map(PartitionId).map(Stream::new).collect())
-    }
-
     /// Takes in what has come and gone since the last look.
     ///
     /// # Errors
     /// When a replica cannot be read.
-    pub(super) fn look(
+    pub(super) fn follow_replicas(
         &mut self,
         nodes: &BTreeMap<NodeId, SimNode>,
         now: u64,
     ) -> anyhow::Result<()> {
         let services = nodes.values().filter_map(SimNode::services);
-        for services in services {
-            for replica in services.system.cluster().partitions() {
-                let stream = self.0.get_mut(usize::from(replica.id().get()));
-                stream.map_or(Ok(()), |stream| stream.follow(&replica, now))?;
+        for hub in services.flat_map(|services| services.hubs.cluster().hubs()) {
+            for replica in hub.partitions() {
+                let stream = self.0.entry((hub.id(), replica.id()));
+                stream
+                    .or_insert_with(|| Stream::new(replica.id()))
+                    .follow(&replica, now)?;
             }
         }
         Ok(())
     }
 
-    /// Telemetry that is kept no more.
-    pub(super) fn gone(&self) -> impl Iterator<Item = &StoredEvent> {
-        self.0
-            .iter()
-            .flat_map(|stream| &stream.events[..stream.gone])
+    /// All telemetry that was seen in a hub, kept or not.
+    pub(super) fn events(&self, hub: UnitId) -> impl Iterator<Item = &StoredEvent> {
+        let streams = self.0.iter().filter(move |((of, _), _)| *of == hub);
+        streams.flat_map(|(_, stream)| &stream.events)
     }
 
     /// Events whose dates are before those of earlier ones.
     pub(super) fn breaches(&self) -> impl Iterator<Item = &String> {
-        self.0.iter().flat_map(|stream| &stream.breaches)
+        self.0.values().flat_map(|stream| &stream.breaches)
     }
 }
 

@@ -24,7 +24,7 @@ const HEARSAY: u64 = 5_000;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Doubts(Vec<Range<u64>>);
 
-/// What is known of the time in a world.
+/// Checks the nodes' time against the world's.
 #[derive(Debug, Default)]
 pub(super) struct Timekeeping {
     doubts: Doubts,
@@ -46,7 +46,7 @@ pub(super) struct Timekeeping {
 enum Excuse {
     /// Any.
     Any(&'static str),
-    /// It may be behind. Whoever is ahead would drop what he should keep.
+    /// It may be behind. A node that is ahead would drop data that it must keep.
     Behind(&'static str),
 }
 
@@ -69,7 +69,7 @@ impl Doubts {
 
 impl Timekeeping {
     /// Looks at the time of every node.
-    pub(super) fn look(&mut self, world: &World) {
+    pub(super) fn check_nodes(&mut self, world: &World) {
         let now = world.time.now();
         let reason = self.reason(world, now);
         if !matches!(self.excuse, Some(Excuse::Any(_))) {
@@ -145,8 +145,8 @@ impl Timekeeping {
         match wrong.count() as u64 {
             0 => None,
             wrong if 2 * wrong > NODES => Some(Excuse::Any("most clocks are wrong")),
-            _ if nodes().any(|node| node.level() < Level::NEWEST) => Some(Excuse::Any(
-                "the release before goes by its own clock, and does not tell it",
+            _ if nodes().any(|node| node.level() == Level::FIRST) => Some(Excuse::Any(
+                "the first release goes by its own clock, and does not tell it",
             )),
             _ if now < self.nobody_knew_until => Some(Excuse::Behind(
                 "a clock was wrong when nobody could tell the time",

@@ -4,15 +4,17 @@ use roost_model::Level;
 
 use super::random::Random;
 
-/// Of a hundred starts of a node that runs the old release, those with the new one.
+/// Percent of the restarts of an old node that upgrade it.
 const FORWARD: u64 = 60;
-/// Of a hundred starts of a node that runs the new release, those with the old one.
+/// Percent of the restarts of an upgraded node that roll it back.
 const BACK: u64 = 20;
 
-/// What release a node's next process is of.
+/// Draws the release of each node's next process.
 #[derive(Debug)]
 pub(super) struct Upgrade {
     random: Random,
+    /// The level of the release before.
+    old: Level,
     /// The release before is still installed somewhere, or may be again.
     is_on: bool,
     /// Whether nodes are being replaced already.
@@ -24,11 +26,12 @@ pub(super) struct Upgrade {
 // === impl Upgrade ===
 
 impl Upgrade {
-    /// With nodes that begin with the release before, or none.
-    pub(super) fn new(random: Random, is_on: bool) -> Upgrade {
+    /// Nodes begin with the release of level `old`; there is no upgrade if that is the newest.
+    pub(super) fn new(random: Random, old: Level) -> Upgrade {
         Upgrade {
             random,
-            is_on,
+            old,
+            is_on: old < Level::NEWEST,
             has_begun: false,
             reached: Level::FIRST,
         }
@@ -54,26 +57,26 @@ impl Upgrade {
         self.reached = self.reached.max(level);
     }
 
-    /// Of a new node.
+    /// The level of a new node.
     pub(super) fn first(&mut self) -> Level {
         let is_old = self.is_on() && (!self.has_begun || self.random.chance(50));
-        if is_old { Level::FIRST } else { Level::NEWEST }
+        if is_old { self.old } else { Level::NEWEST }
     }
 
-    /// Of a node that ran a release up to this level before.
+    /// The level of the next process of a node whose last one had level `before`.
     pub(super) fn next(&mut self, before: Level) -> Level {
         if !self.is_on() {
             return Level::NEWEST;
         }
-        let changes = if before == Level::FIRST {
-            FORWARD
+        let (chance, other) = if before == self.old {
+            (FORWARD, Level::NEWEST)
         } else {
-            BACK
+            (BACK, self.old)
         };
-        match (self.has_begun && self.random.chance(changes), before) {
-            (false, same) => same,
-            (true, Level::FIRST) => Level::NEWEST,
-            (true, _) => Level::FIRST,
+        if self.has_begun && self.random.chance(chance) {
+            other
+        } else {
+            before
         }
     }
 }
@@ -84,7 +87,7 @@ mod tests {
 
     #[test]
     fn nodes_go_forward_and_back_until_the_cluster_has_reached_the_new_level() {
-        let mut upgrade = Upgrade::new(Random::new(1, "upgrade"), true);
+        let mut upgrade = Upgrade::new(Random::new(1, "upgrade"), Level::FIRST);
         assert_eq!(upgrade.next(upgrade.reached), Level::FIRST);
         upgrade.begin();
         let mut level = Level::FIRST;

@@ -1,4 +1,4 @@
-//! What clients do in a simulated world while it is being broken.
+//! The clients that use a simulated hub while its world is being broken.
 //!
 //! Every client lives at a node and ends with its process; the next process has new ones. What a
 //! client asks and hears goes into the history.
@@ -7,6 +7,7 @@ mod access;
 mod certificates;
 mod deliveries;
 mod fence;
+mod isolation;
 mod messages;
 mod methods;
 mod probe;
@@ -19,18 +20,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roost_actors::{HubClient, IdentityDraft};
+use roost_actors::IdentityDraft;
+use roost_cluster::FIRST_UNIT;
 #[cfg(test)]
 use roost_edge::{Credential, Session};
 use roost_model::{
-    Authentication, DeviceId, Identity, Incarnation, NodeId, SymmetricKey, SymmetricKeys, Timestamp,
+    Authentication, DeviceId, Identity, Incarnation, NodeId, SymmetricKey, SymmetricKeys,
+    Timestamp, UnitId,
 };
 use tokio::sync::watch;
 
-use super::history::{Call, History, Open, Register};
+use super::history::{Access, Call, History, Open, Outcome, Register, Value};
 use super::node::{Services, SimNode};
 use super::random::Random;
-use super::world::{HUB, World};
+use super::world::{HUB, SECOND_HUB, World};
 pub(super) use messages::number;
 pub(super) use probe::Probes;
 
@@ -38,21 +41,28 @@ pub(super) use probe::Probes;
 pub(super) const DEVICES: u64 = 6;
 /// Devices that come and go, behind those in number.
 pub(super) const GUESTS: u64 = 2;
+/// Each hub numbers its values in a range of this length.
+const VALUES_PER_HUB: u64 = 100_000_000;
 const RETRY: Duration = Duration::from_millis(100);
 /// No run comes there, whatever its clocks do.
 const FAR_FUTURE: Timestamp = Timestamp::from_secs(4_000_000_000);
 
-/// The clients of a run, at whatever nodes.
+/// The clients of one hub, at all nodes.
 #[derive(Debug)]
 pub(super) struct Workload {
     shared: Arc<Shared>,
     /// The processes that have clients.
     followed: BTreeMap<NodeId, Incarnation>,
+    /// The processes that were asked to register the devices.
+    registering: BTreeMap<NodeId, Incarnation>,
+    /// Whether the world has further hubs, or will have.
+    has_neighbours: bool,
 }
 
 #[derive(Debug)]
 struct Shared {
     seed: u64,
+    hub: UnitId,
     history: History,
     devices: Mutex<Vec<Device>>,
     stopping: watch::Sender<bool>,
@@ -66,6 +76,8 @@ struct Shared {
 /// A device, and what it needs to connect.
 #[derive(Debug, Clone)]
 pub(super) struct Device {
+    /// The name of its hub.
+    host: &'static str,
     name: String,
     identity: Identity,
     key: SymmetricKey,
@@ -82,37 +94,54 @@ struct Client {
 // === impl Workload ===
 
 impl Workload {
-    pub(super) fn new(seed: u64, history: History) -> Workload {
+    pub(super) fn new(seed: u64, hub: UnitId, history: History, has_neighbours: bool) -> Workload {
         let shared = Shared {
             seed,
+            hub,
             history,
             devices: Mutex::default(),
             stopping: watch::Sender::new(false),
-            next_value: AtomicU64::new(1),
+            next_value: AtomicU64::new(u64::from(hub.0 - FIRST_UNIT.0) * VALUES_PER_HUB + 1),
             clients: AtomicU64::new(0),
             ended: AtomicU64::new(0),
         };
         Workload {
             shared: Arc::new(shared),
             followed: BTreeMap::new(),
+            registering: BTreeMap::new(),
+            has_neighbours,
         }
     }
 
-    /// Registers the devices, from some node.
-    pub(super) fn set_up(&self, world: &World) {
-        if let Some((node, services)) = first_served(world) {
-            let names = (0..DEVICES + GUESTS).map(|number| format!("d{number}"));
-            self.register(node, services, names.collect());
+    /// The history of the hub's clients.
+    pub(super) fn history(&self) -> &History {
+        &self.shared.history
+    }
+
+    /// Has every process register the devices that was not asked to yet, since any of them may end meanwhile.
+    /// Returns whether all devices are there.
+    pub(super) fn set_up(&mut self, world: &World) -> bool {
+        if self.is_set_up() {
+            return true;
         }
+        for (node, services) in new_processes(world, self.shared.hub, &mut self.registering) {
+            let names = (0..DEVICES + GUESTS).map(|number| format!("d{number}"));
+            self.register(node, &services, names.collect());
+        }
+        false
     }
 
     /// Has a node register devices, which come behind those that are there.
     pub(super) fn register(&self, node: &SimNode, services: &Services, names: Vec<String>) {
-        let (hub, shared) = (services.system.hub(), Arc::clone(&self.shared));
+        let client = self.client(services);
         node.spawn(async move {
             for name in names {
-                if let Ok(device) = register(&hub, name).await {
-                    shared.devices.lock().push(device);
+                let Some(device) = register(&client, &name).await else {
+                    return;
+                };
+                let mut devices = client.shared.devices.lock();
+                if devices.iter().all(|known| known.name != name) {
+                    devices.push(device);
                 }
             }
         });
@@ -122,7 +151,7 @@ impl Workload {
     #[cfg(test)]
     pub(super) fn attach(&self, node: &SimNode, number: usize) -> Arc<Mutex<Option<Session>>> {
         let attached = Arc::new(Mutex::new(None));
-        if let Some(services) = node.services() {
+        if let Some(services) = &node.services_of(self.shared.hub) {
             let (client, filled) = (self.client(services), Arc::clone(&attached));
             let device = self.shared.devices.lock()[number].clone();
             node.spawn(async move { *filled.lock() = telemetry::attach(&client, &device).await });
@@ -130,7 +159,7 @@ impl Workload {
         attached
     }
 
-    /// What a device shows to connect.
+    /// A device's credential.
     #[cfg(test)]
     pub(super) fn credential(&self, number: usize) -> Credential {
         Credential::Sas(self.shared.devices.lock()[number].token(FAR_FUTURE))
@@ -146,15 +175,11 @@ impl Workload {
         self.shared.devices.lock().len()
     }
 
-    /// Starts the clients of every process that has none yet.
+    /// Registers the devices, and then starts the clients of every process that has none yet.
     pub(super) fn follow(&mut self, world: &World) {
-        for node in world.nodes.values() {
-            let Some(services) = node.services() else {
-                continue;
-            };
-            let incarnation = services.system.cluster().incarnation();
-            if self.followed.insert(node.id(), incarnation) != Some(incarnation) {
-                self.start_clients(node, services);
+        if self.set_up(world) {
+            for (node, services) in new_processes(world, self.shared.hub, &mut self.followed) {
+                self.start_clients(node, &services);
             }
         }
     }
@@ -164,10 +189,10 @@ impl Workload {
         Probes::new(Arc::clone(&self.shared))
     }
 
-    /// Has a node hear what becomes of messages for as long as it lives.
-    pub(super) fn hear_all(&self, node: &SimNode) {
-        if let Some(services) = node.services() {
-            node.spawn(messages::hear(self.client(services), true));
+    /// Has a node read feedback for as long as it lives.
+    pub(super) fn read_all_feedback(&self, node: &SimNode) {
+        if let Some(services) = &node.services_of(self.shared.hub) {
+            node.spawn(messages::read_feedback(self.client(services), true));
         }
     }
 
@@ -187,12 +212,19 @@ impl Workload {
         node.spawn(registers::watch(self.client(services)));
         node.spawn(fence::run(self.client(services)));
         node.spawn(access::run(self.client(services)));
-        node.spawn(certificates::run(self.client(services)));
+        // A certificate would also fit the next hub of the same name.
+        if self.shared.hub == FIRST_UNIT {
+            node.spawn(certificates::run(self.client(services)));
+        }
+        if self.has_neighbours {
+            node.spawn(isolation::try_foreign_keys(self.client(services)));
+            node.spawn(isolation::hold_or_watch_session(self.client(services)));
+        }
         node.spawn(methods::run(self.client(services)));
         node.spawn(messages::send(self.client(services)));
         node.spawn(messages::fetch(self.client(services)));
-        node.spawn(messages::hear(self.client(services), false));
-        node.spawn(deliveries::take(self.client(services)));
+        node.spawn(messages::read_feedback(self.client(services), false));
+        node.spawn(deliveries::run(self.client(services)));
     }
 
     /// Lets every client end with what it is at.
@@ -205,9 +237,31 @@ impl Workload {
     }
 }
 
-fn first_served(world: &World) -> Option<(&SimNode, &Services)> {
-    let mut nodes = world.nodes.values();
-    nodes.find_map(|node| node.services().map(|services| (node, services)))
+/// The processes that serve a hub and are not in `known` yet, to which they are added.
+pub(super) fn new_processes<'a>(
+    world: &'a World,
+    hub: UnitId,
+    known: &mut BTreeMap<NodeId, Incarnation>,
+) -> Vec<(&'a SimNode, Services)> {
+    let new = |node: &'a SimNode| {
+        let incarnation = node.services()?.hubs.cluster().incarnation();
+        if known.get(&node.id()) == Some(&incarnation) {
+            return None;
+        }
+        let services = node.services_of(hub)?;
+        known.insert(node.id(), incarnation);
+        Some((node, services))
+    };
+    world.nodes.values().filter_map(new).collect()
+}
+
+/// The hub whose clients write this value.
+pub(super) fn hub_of_value(value: u64) -> UnitId {
+    UnitId(FIRST_UNIT.0 + (value / VALUES_PER_HUB) as u16)
+}
+
+fn host_of(hub: UnitId) -> &'static str {
+    if hub == FIRST_UNIT { HUB } else { SECOND_HUB }
 }
 
 /// Whether a device comes and goes.
@@ -216,19 +270,25 @@ pub(super) fn is_guest(device: &str) -> bool {
     matches!(number, Some(Ok(number)) if (DEVICES..DEVICES + GUESTS).contains(&number))
 }
 
-/// Registers a device with a key that follows from its name; goes on trying.
-async fn register(hub: &HubClient, name: String) -> anyhow::Result<Device> {
-    let device = Device {
-        identity: Identity::device(DeviceId::parse(&name)?),
-        key: SymmetricKey::from_bytes(format!("{name:-<32}").into_bytes())?,
-        name,
-    };
-    while hub.create_identity(device.draft()).await.is_err()
-        && hub.identity(&device.identity).await.is_err()
-    {
+/// Registers a device unless it is there; retries until the client is to end.
+async fn register(client: &Client, name: &str) -> Option<Device> {
+    let device = Device::new(client.shared.hub, name).ok()?;
+    let hub = client.services.system.hub();
+    while !client.is_stopping() {
+        // A late attempt lets in a guest that was deleted meanwhile, so the history must have it.
+        let open = client.begin(Call::Admit {
+            device: device.name.clone(),
+            access: Access::Granted,
+        });
+        let created = hub.create_identity(device.draft()).await;
+        let is_created = created.is_ok();
+        open.end(Outcome::of(created.map(|_| Value::Nothing)));
+        if is_created || hub.identity(&device.identity).await.is_ok() {
+            return Some(device);
+        }
         tokio::time::sleep(RETRY).await;
     }
-    Ok(device)
+    None
 }
 
 // === impl Client ===
@@ -238,7 +298,10 @@ impl Client {
         let number = shared.clients.fetch_add(1, Ordering::Relaxed);
         Client {
             services,
-            random: Random::new(shared.seed, &format!("client {number}")),
+            random: Random::new(
+                shared.seed,
+                &format!("client {number} of hub {}", shared.hub),
+            ),
             shared,
         }
     }
@@ -252,7 +315,7 @@ impl Client {
     }
 
     fn is_stopping(&self) -> bool {
-        *self.shared.stopping.borrow()
+        *self.shared.stopping.borrow() || self.services.system.unit().is_deleted()
     }
 
     /// The world's time. Clients' clocks are right.
@@ -307,7 +370,17 @@ impl Drop for Client {
 // === impl Device ===
 
 impl Device {
-    /// What it is registered as.
+    /// A device whose key follows from its hub and its name.
+    fn new(hub: UnitId, name: &str) -> anyhow::Result<Device> {
+        Ok(Device {
+            host: host_of(hub),
+            name: name.to_owned(),
+            identity: Identity::device(DeviceId::parse(name)?),
+            key: SymmetricKey::from_bytes(format!("{name:-<27}{:05}", hub.0).into_bytes())?,
+        })
+    }
+
+    /// Its registry entry.
     fn draft(&self) -> IdentityDraft {
         let keys = SymmetricKeys {
             primary: self.key.clone(),
@@ -321,6 +394,6 @@ impl Device {
 
     /// A token until some second.
     fn token(&self, expires_at: Timestamp) -> String {
-        roost_mqtt::azure::password(HUB, &self.identity, &self.key, expires_at)
+        roost_mqtt::azure::password(self.host, &self.identity, &self.key, expires_at)
     }
 }

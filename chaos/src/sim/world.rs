@@ -21,11 +21,13 @@ use super::streams::Streams;
 use super::timekeeping::Timekeeping;
 use super::upgrade::Upgrade;
 
-/// The hub's name.
+/// The first hub's name.
 pub(super) const HUB: &str = "sim.roost.internal";
+/// The name of the hub that some worlds create, delete and create again.
+pub(super) const SECOND_HUB: &str = "second.roost.internal";
 /// Nodes of a world.
 pub(super) const NODES: u64 = 3;
-/// Partitions of its hub.
+/// Partitions of its first hub.
 pub(super) const PARTITIONS: u16 = 2;
 /// How often it is looked whether processes ended by themselves, in milliseconds.
 const SUPERVISE_EVERY: u64 = 20;
@@ -44,7 +46,7 @@ pub(super) struct World {
     pub(super) network: SimNetwork,
     pub(super) nodes: BTreeMap<NodeId, SimNode>,
     pub(super) history: History,
-    /// Those who form the cluster.
+    /// The nodes that form the cluster.
     founders: Vec<u64>,
     /// Processes that ended by themselves, and when they start again.
     ended: BTreeMap<NodeId, u64>,
@@ -54,7 +56,7 @@ pub(super) struct World {
     newcomers: BTreeSet<NodeId>,
     /// Nodes that are removed for good, or are to be.
     leaving: BTreeSet<NodeId>,
-    /// What processes were told to do.
+    /// The orders that processes were given.
     orders: BTreeSet<Order>,
     pub(super) conditions: Conditions,
     pub(super) upgrade: Upgrade,
@@ -93,10 +95,10 @@ impl World {
             newcomers: BTreeSet::new(),
             leaving: BTreeSet::new(),
             orders: BTreeSet::new(),
-            upgrade: Upgrade::new(Random::new(seed, "upgrade"), conditions.upgrade),
+            upgrade: Upgrade::new(Random::new(seed, "upgrade"), conditions.initial_level),
             conditions,
             timekeeping: Timekeeping::default(),
-            streams: Streams::new(),
+            streams: Streams::default(),
             folder: folder.to_owned(),
         };
         founders.into_iter().try_for_each(|id| world.add(id))?;
@@ -116,7 +118,7 @@ impl World {
         Ok(())
     }
 
-    /// What happened so far.
+    /// The history of the cluster and its first hub.
     pub(super) fn history(&self) -> &History {
         &self.history
     }
@@ -178,11 +180,11 @@ impl World {
         if now.is_multiple_of(SUPERVISE_EVERY) {
             self.supervise(now)?;
             let mut timekeeping = std::mem::take(&mut self.timekeeping);
-            timekeeping.look(self);
+            timekeeping.check_nodes(self);
             self.timekeeping = timekeeping;
         }
         if now.is_multiple_of(READ_EVERY) {
-            self.streams.look(&self.nodes, now)?;
+            self.streams.follow_replicas(&self.nodes, now)?;
         }
         Ok(())
     }
@@ -287,7 +289,7 @@ impl World {
     }
 
     fn crash_now(&mut self, node: NodeId, loss: Loss) -> anyhow::Result<()> {
-        // Who ended it starts it again.
+        // The caller starts it again, not the supervisor.
         self.ended.remove(&node);
         match self.nodes.get_mut(&node) {
             Some(node) => node.crash(loss),

@@ -13,9 +13,12 @@ use roost_chaos::sim::Room;
 
 use super::Arguments;
 
-/// Of real time; a run takes a second.
+/// The limit of a run in real time; a run takes less than a second.
 const PATIENCE: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(5);
+/// Has glibc's allocator keep freed memory in the thread's cache and return none to the system: a run is short.
+const ALLOCATOR: &str = "glibc.malloc.tcache_count=4096:glibc.malloc.mxfast=0:glibc.malloc.top_pad=16777216:\
+                         glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=1073741824";
 
 /// One seed that is running.
 struct Run {
@@ -57,7 +60,7 @@ pub(super) fn run(
             };
             done += 1;
             if let Err(why) = why {
-                run.tell(&why, arguments)?;
+                run.print_failure(&why, arguments)?;
                 failed.push(run.seed);
             }
             // Whatever the run came to, its disks go.
@@ -89,6 +92,7 @@ impl Run {
             .args(bug.into_iter().flat_map(|bug| ["--bug", bug.name()]))
             .arg("--disks")
             .arg(folder.join("disks"))
+            .env("GLIBC_TUNABLES", ALLOCATOR)
             .stdout(File::create(folder.join("history"))?)
             .stderr(Stdio::inherit())
             .spawn()?;
@@ -113,7 +117,7 @@ impl Run {
         Ok(Some(Err("it does not come to an end".to_owned())))
     }
 
-    fn tell(&self, why: &str, arguments: &Arguments) -> anyhow::Result<()> {
+    fn print_failure(&self, why: &str, arguments: &Arguments) -> anyhow::Result<()> {
         print!("{}", fs::read_to_string(self.folder.join("history"))?);
         println!(
             "seed {}: {why}\nagain: roost-chaos sim --seed {} --seconds {} --replay",

@@ -6,7 +6,7 @@ use crate::harness::Release;
 /// From what the cluster is upgraded, and how large its load is.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// What all nodes run at first.
+    /// The release that all nodes run at first.
     pub earlier: Release,
     /// Devices, spread evenly over the nodes. Each has back ends of its own.
     pub devices: usize,

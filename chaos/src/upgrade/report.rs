@@ -7,7 +7,7 @@ use crate::mixed;
 #[derive(Debug)]
 pub struct Report {
     pub steps: Vec<Step>,
-    /// What everybody's work has shown.
+    /// The report of the mixed workload.
     pub work: mixed::Report,
 }
 

@@ -22,7 +22,7 @@ const RATE: u32 = 20;
 const PATIENCE: Patience = Patience::seconds(90);
 /// A connection may break a moment after what broke it.
 const GRACE: Duration = Duration::from_secs(2);
-/// What the hub says of a partition that changes too fast to be compared.
+/// The hub's error for a partition that changes too fast to be compared.
 const BUSY: &str = "were never at the same entry";
 /// Counts the copies of partitions that a node's replicas gave to others.
 const COPIES: &str = "roost_raft_snapshots_sent_total";

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 use reqwest::Method;
 use roost_chaos::harness::{
-    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Patience, ServiceClient,
+    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Operator, Patience, ServiceClient,
 };
 use roost_model::DeviceId;
 use roost_mqtt::client::{Client, QoS};
@@ -17,6 +17,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 pub(crate) const PARTITIONS: u16 = 4;
 pub(crate) const PATIENCE: Patience = Patience::seconds(90);
+pub(crate) const SECOND_HUB: &str = "second.example.com";
 const DEVICES: usize = 24;
 
 /// Two clusters at once would keep each other waiting.
@@ -26,11 +27,13 @@ pub(crate) struct Hub {
     pub(crate) fleet: Fleet,
     /// `lamp-0` and on.
     pub(crate) devices: Vec<DeviceCredential>,
+    /// The connection string of the cluster key, once there is one.
+    cluster_key: Option<String>,
     _turn: MutexGuard<'static, ()>,
 }
 
 impl Hub {
-    /// Of nodes 1 to `nodes`, filled.
+    /// A filled hub on the nodes 1 to `nodes`.
     pub(crate) async fn new(name: &str, nodes: u64) -> anyhow::Result<Hub> {
         let _turn = ONE_AT_A_TIME.lock().await;
         let fleet = Fleet::prepare(FleetPlan {
@@ -47,6 +50,7 @@ impl Hub {
         let mut hub = Hub {
             fleet,
             devices: Vec::new(),
+            cluster_key: None,
             _turn,
         };
         hub.start(1..=nodes).await?;
@@ -66,7 +70,7 @@ impl Hub {
         for id in nodes.clone() {
             self.until_ready(id).await?;
         }
-        let operator = self.fleet.operator(*nodes.start());
+        let operator = self.cluster_operator(*nodes.start());
         operator
             .run(&["cluster", "status", "--wait", "90s"])
             .await?;
@@ -78,12 +82,31 @@ impl Hub {
         ready.with_context(|| format!("node {id}:\n{}", self.fleet.log(id)))
     }
 
+    /// An operator with the rights for cluster commands.
+    pub(crate) fn cluster_operator(&self, via: u64) -> Operator {
+        let operator = self.fleet.operator(via);
+        match &self.cluster_key {
+            Some(key) => operator.with_connection_string(key),
+            None => operator,
+        }
+    }
+
+    /// Creates a second hub of one partition, and returns its owner's connection string.
+    pub(crate) async fn create_second_hub(&mut self) -> anyhow::Result<String> {
+        let key = self.fleet.operator(1).run(&["cluster", "key"]).await?;
+        self.cluster_key = Some(key.trim().to_owned());
+        let create = ["hub", "create", SECOND_HUB, "--partitions", "1", "--json"];
+        let created: Value = serde_json::from_str(&self.cluster_operator(1).run(&create).await?)?;
+        let owner = created["connectionStrings"]["iothubowner"].as_str();
+        Ok(owner.context("no connection string")?.to_owned())
+    }
+
     /// A path in the fleet's folder.
     pub(crate) fn file(&self, name: &str) -> String {
         self.fleet.folder().join(name).display().to_string()
     }
 
-    /// What a command prints that talks to no hub.
+    /// Runs a command that talks to no hub and returns its output.
     pub(crate) async fn roost(&self, words: &[&str]) -> anyhow::Result<String> {
         self.fleet.operator(1).run_locally(words).await
     }
@@ -98,8 +121,18 @@ impl Hub {
 
     /// Every device sends one event at a node; gives their connections, which are still open.
     pub(crate) async fn send(&self, node: u64, body: &[u8]) -> anyhow::Result<Vec<Client>> {
+        self.send_from(&self.devices, node, body).await
+    }
+
+    /// As [`Hub::send`], for devices of any hub.
+    pub(crate) async fn send_from(
+        &self,
+        devices: &[DeviceCredential],
+        node: u64,
+        body: &[u8],
+    ) -> anyhow::Result<Vec<Client>> {
         let mut clients = Vec::new();
-        for device in &self.devices {
+        for device in devices {
             let options = self
                 .fleet
                 .trust()?

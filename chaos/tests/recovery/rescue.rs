@@ -1,7 +1,7 @@
 use roost_chaos::harness::{Patience, until};
 use tokio::time::{Instant, sleep};
 
-use crate::hub::{Hub, PATIENCE, get};
+use crate::hub::{Hub, PATIENCE, SECOND_HUB, get};
 
 const CONFIRM: [&str; 2] = ["--confirm", "fleet.example.com"];
 
@@ -19,9 +19,12 @@ async fn is_kept_out(hub: &mut Hub, id: u64) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_survivor_of_three_goes_on_with_everything_and_keeps_the_lost_out() -> anyhow::Result<()>
+async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() -> anyhow::Result<()>
 {
     let mut hub = Hub::new("rescued", 3).await?;
+    let owner = hub.create_second_hub().await?;
+    let second = hub.fleet.service_as(3, &owner)?;
+    let namesake = [second.create_device(&"lamp-0".parse()?).await?];
     let config = hub.file("node-3.toml");
     let look = ["rescue", "--config", &config];
     let rescue = [&look[..], &["--lost", "1,2"], &CONFIRM].concat();
@@ -29,6 +32,9 @@ async fn the_survivor_of_three_goes_on_with_everything_and_keeps_the_lost_out() 
     hub.fleet.kill(1)?;
     let _connected = hub.send(3, b"last").await?;
     let before = hub.contents(3).await?;
+    hub.send_from(&namesake, 3, b"of the second hub").await?;
+    let events = second.events(0, 0).await?;
+    assert!(!events.is_empty());
     hub.refuses(&rescue, "already runs a node").await?;
     hub.fleet.kill(3)?;
     hub.refuses(&rescue, "node 2 runs at").await?;
@@ -36,7 +42,9 @@ async fn the_survivor_of_three_goes_on_with_everything_and_keeps_the_lost_out() 
 
     let told = hub.roost(&look).await?;
     assert!(
-        told.contains("partition 3") && told.contains("--lost 1,2"),
+        told.contains("partition fleet.example.com/3")
+            && told.contains(SECOND_HUB)
+            && told.contains("--lost 1,2"),
         "{told}"
     );
     for (more, cause) in [
@@ -56,7 +64,7 @@ async fn the_survivor_of_three_goes_on_with_everything_and_keeps_the_lost_out() 
 
     for id in [4, 5] {
         hub.fleet.start(id, [3])?;
-        let (operator, address) = (hub.fleet.operator(3), hub.fleet.peer_address(id));
+        let (operator, address) = (hub.cluster_operator(3), hub.fleet.peer_address(id));
         until("a node that listens", PATIENCE, async || {
             operator
                 .join(id, address)
@@ -68,7 +76,10 @@ async fn the_survivor_of_three_goes_on_with_everything_and_keeps_the_lost_out() 
     hub.until_whole(3..=5).await?;
     is_kept_out(&mut hub, 2).await?;
     hub.shows(5, &before).await?;
+    let rescued = hub.fleet.service_as(5, &owner)?.events(0, 0).await?;
+    assert_eq!(format!("{rescued:?}"), format!("{events:?}"));
     hub.fleet.kill(3)?;
+    hub.send_from(&namesake, 4, b"with its old key").await?;
     hub.send(4, b"without the survivor").await.map(drop)
 }
 

@@ -1,4 +1,4 @@
-//! Who may come in: changes of a hub's policies and certificate authorities.
+//! Changes of a hub's policies and certificate authorities.
 
 use bincode::{Decode, Encode};
 use roost_model::limits::{MAX_AUTHORITIES, MAX_SERVICE_POLICIES};
@@ -10,7 +10,7 @@ use roost_model::{
 use super::outcome::MetaRejection;
 use super::settings::HubSettings;
 
-/// A change of who may come in. Certificates, proofs and lists were checked by whoever proposes it;
+/// A change of access rights. The proposer has checked certificates, proofs and lists;
 /// what is checked here is that they fit the state that they meet.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub enum AccessCommand {
@@ -166,7 +166,7 @@ impl HubSettings {
         })
     }
 
-    /// Changes the policies, unless nobody could change them back or too many may serve.
+    /// Changes the policies, unless no owner would be left or too many would have ServiceConnect.
     fn replace_policies(
         &mut self,
         change: impl FnOnce(&mut std::collections::BTreeMap<String, SharedAccessPolicy>),

@@ -1,13 +1,13 @@
-//! What can be proposed to the meta group.
+//! The commands of the meta group.
 
 use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
-use roost_model::{ETag, HubConfiguration, Level, NodeId, Timestamp, UnitId};
+use roost_model::{ETag, HubConfiguration, Level, NodeId, SharedAccessPolicy, Timestamp, UnitId};
 
 use super::access::AccessCommand;
-use super::settings::HubSettings;
+use super::settings::{HubCertificate, HubSettings};
 use crate::start::Start;
 
 /// A replicated change of the cluster's state.
@@ -44,9 +44,9 @@ pub enum MetaCommand {
     },
     /// Removes a consumer group from a unit's hub.
     DeleteConsumerGroup { unit: UnitId, name: String },
-    /// Changes who may come in to a unit's hub.
+    /// Changes a hub's policies or certificate authorities.
     Access { unit: UnitId, change: AccessCommand },
-    /// Replaces the configuration of a unit's hub, which whoever proposes it has checked.
+    /// Replaces a hub's configuration, which the proposer has checked.
     Configure {
         unit: UnitId,
         configuration: Box<HubConfiguration>,
@@ -59,6 +59,14 @@ pub enum MetaCommand {
         /// The nodes whose releases are known to know it.
         asked: BTreeSet<NodeId>,
     },
+    /// Adds a hub. This command and those below are known since level 3.
+    CreateUnit(Box<NewUnit>),
+    /// Deletes a hub with all its data.
+    DeleteUnit(UnitId),
+    /// Sets or replaces the key that cluster commands need.
+    SetClusterKey(SharedAccessPolicy),
+    /// Sets, replaces or removes a hub's own certificate.
+    SetCertificate(UnitId, Option<HubCertificate>),
 }
 
 impl MetaCommand {
@@ -66,12 +74,21 @@ impl MetaCommand {
     pub(super) fn level(&self) -> Level {
         match self {
             MetaCommand::Raise { .. } => Level(2),
+            MetaCommand::CreateUnit(_)
+            | MetaCommand::DeleteUnit(_)
+            | MetaCommand::SetClusterKey(_)
+            | MetaCommand::SetCertificate(..) => Level::HUBS,
             _ => Level::FIRST,
         }
     }
+
+    /// Whether a cluster of this level may log it. The proposer of `Raise` has asked all nodes instead.
+    pub(crate) fn is_allowed_at(&self, level: Level) -> bool {
+        matches!(self, MetaCommand::Raise { .. }) || self.level() <= level
+    }
 }
 
-/// What a new scale unit is made of.
+/// The shape and settings of a new scale unit.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub struct NewUnit {

@@ -14,15 +14,7 @@ use tokio::sync::watch;
 use super::command::MetaCommand;
 use super::outcome::MetaOutcome;
 use super::state::MetaState;
-
-/// Since 2 a hub has a configuration, with limits in it (see [`super::settings`]); since 3 starts have marks
-/// (see [`crate::start`]); since 4 the state has a level.
-pub(crate) const VERSION: u8 = version_of(Level::NEWEST);
-
-/// In which version a cluster of a level writes its state, and proposes the commands of that level.
-pub(crate) const fn version_of(level: Level) -> u8 {
-    level.0 + 2
-}
+use super::version::version_of;
 
 /// The replica of the meta group on this node.
 #[derive(Debug)]
@@ -66,7 +58,7 @@ impl MetaMachine {
         };
         if let Some(bytes) = bytes {
             let row = decode(newest_level, &bytes)?;
-            machine.take(row);
+            machine.publish(row);
         }
         Ok(machine)
     }
@@ -131,13 +123,14 @@ impl MetaMachine {
 
     pub(crate) fn adopt(&mut self, bytes: &[u8]) -> io::Result<()> {
         let row = decode(self.newest_level, bytes)?;
-        self.take(row);
-        let state = self.published.borrow().clone();
-        self.persist(&state)?;
-        self.store.flush().map_err(io::Error::other)
+        // Stored before it is published: the data of a hub that it lacks is erased then.
+        self.write_row(bytes)?;
+        self.store.flush().map_err(io::Error::other)?;
+        self.publish(row);
+        Ok(())
     }
 
-    fn take(&mut self, row: Row) {
+    fn publish(&mut self, row: Row) {
         self.applied = Applied {
             position: row.position,
             membership: row.membership.map(|(at, bytes)| (at, Bytes::from(bytes))),
@@ -146,22 +139,24 @@ impl MetaMachine {
     }
 
     fn persist(&self, state: &MetaState) -> io::Result<()> {
+        self.write_row(&self.row(state))
+    }
+
+    fn write_row(&self, row: &[u8]) -> io::Result<()> {
         let mut batch = Batch::default();
         batch.put(
             roost_partition::META_TABLE,
             &self.group.0.to_be_bytes(),
-            &self.row(state),
+            row,
         );
         self.store.write(batch).map_err(io::Error::other)
     }
 
     fn row(&self, state: &MetaState) -> Vec<u8> {
         let membership = self.applied.membership.as_ref();
-        let row = Row {
-            position: self.applied.position,
-            membership: membership.map(|(at, bytes)| (*at, bytes.to_vec())),
-            state: state.clone(),
-        };
+        let membership = membership.map(|(at, bytes)| (*at, &bytes[..]));
+        // The fields of a `Row`, borrowed.
+        let row = (self.applied.position, membership, state);
         codec::encode(version_of(state.level), &row)
     }
 }

@@ -1,15 +1,15 @@
-//! What the meta group answers.
+//! The answers of the meta group.
 
 use bincode::{Decode, Encode};
 use roost_model::NodeId;
-use roost_model::limits::{MAX_AUTHORITIES, MAX_SERVICE_POLICIES};
+use roost_model::limits::{MAX_AUTHORITIES, MAX_PARTITIONS, MAX_SERVICE_POLICIES};
 
 /// The answer to one [`super::MetaCommand`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MetaOutcome {
     /// The command changed the state, or found it as wanted.
     Done,
-    /// The change has brought the hub's settings to this revision.
+    /// The change has brought the hub's settings, or the cluster's list of hubs, to this revision.
     Revised(u64),
     /// The command was refused and changed nothing.
     Rejected(MetaRejection),
@@ -37,7 +37,7 @@ pub enum MetaRejection {
     #[error("node {0} is the last one of the cluster")]
     LastNode(NodeId),
     /// No such scale unit.
-    #[error("no such scale unit")]
+    #[error("the cluster has no such hub")]
     UnknownUnit,
     /// The consumer group exists already.
     #[error("the consumer group exists already")]
@@ -69,7 +69,7 @@ pub enum MetaRejection {
     /// The hub has as many authorities as it may.
     #[error("a hub has at most {MAX_AUTHORITIES} certificate authorities")]
     TooManyAuthorities,
-    /// What was checked before proposing is not so any more.
+    /// The authority has changed since the proposer checked it.
     #[error("the certificate authority was changed meanwhile; try again")]
     AuthorityChanged,
     /// The hub has as many consumer groups as it may.
@@ -81,4 +81,32 @@ pub enum MetaRejection {
     /// Nobody has asked a node that has just joined what its release knows.
     #[error("a node has joined meanwhile; try again")]
     AnotherNode,
+    /// A name or alias belongs to another hub.
+    #[error("another hub of this cluster has the name or alias {0}")]
+    NameTaken(String),
+    /// The cluster has as many hubs as it may.
+    #[error("a cluster has at most {0} hubs")]
+    TooManyHubs(usize),
+    /// The partitions of all hubs together would be too many.
+    #[error("the hubs of a cluster have at most {0} partitions together")]
+    TooManyPartitions(usize),
+    /// Numbers of hubs are never reused, and none is left.
+    #[error("this cluster has created as many hubs as it ever can, deleted ones included")]
+    UnitIdsUsedUp,
+    /// The number of partitions or of copies is out of range.
+    #[error("a hub has 1 to {MAX_PARTITIONS} partitions, and at least one copy of each")]
+    InvalidShape,
+    /// The nodes' configuration files describe the first hub.
+    #[error("the hub with which the cluster was formed cannot be deleted")]
+    FirstHub,
+    /// The first hub's owner has the rights over the cluster until it has a key of its own.
+    #[error(
+        "a cluster needs a key of its own before it gets a second hub: run `roost cluster key`"
+    )]
+    NoClusterKey,
+    /// A partition of the new hub could not elect its first leader. The proposer checks this.
+    #[error(
+        "node {0} is down, and a partition of the hub would have no majority: bring the node back or remove it"
+    )]
+    NodeIsDown(NodeId),
 }

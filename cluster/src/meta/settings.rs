@@ -4,7 +4,7 @@ mod layout;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bincode::Encode;
+use bincode::{Decode, Encode};
 use roost_model::limits::DEFAULT_CONSUMER_GROUP;
 use roost_model::{CertificateAuthority, ETag, HubConfiguration, HubName, SharedAccessPolicy};
 
@@ -27,8 +27,25 @@ pub struct HubSettings {
     pub consumer_groups: BTreeSet<String>,
 }
 
+/// The server certificate for clients that name the hub by SNI.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub struct HubCertificate {
+    /// The certificate, then its issuers.
+    pub chain_pem: String,
+    /// Its private key.
+    pub key_pem: String,
+}
+
+impl std::fmt::Debug for HubCertificate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HubCertificate").finish_non_exhaustive()
+    }
+}
+
+// === impl HubSettings ===
+
 impl HubSettings {
-    /// What a new hub begins with.
+    /// The first settings of a hub.
     pub fn new(
         configuration: HubConfiguration,
         policies: BTreeMap<String, SharedAccessPolicy>,

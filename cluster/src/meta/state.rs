@@ -1,17 +1,19 @@
 //! The state of the meta group and the pure rules that change it.
 
+mod hubs;
 mod layout;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
-use roost_model::{Level, NodeId, PartitionId, Timestamp, UnitId};
+use roost_model::{Level, NodeId, PartitionId, SharedAccessPolicy, Timestamp, UnitId};
 
 use super::command::{MetaCommand, NewUnit};
 use super::outcome::{MetaOutcome, MetaRejection};
-use super::settings::HubSettings;
-use crate::placement;
+use super::settings::{HubCertificate, HubSettings};
+use crate::ids::FIRST_UNIT;
+use crate::placement::{self, Load};
 use crate::start::Start;
 
 /// Everything that the meta group knows. Cheap to clone behind an `Arc`, never mutated in place.
@@ -25,8 +27,16 @@ pub struct MetaState {
     pub retired: BTreeSet<NodeId>,
     /// The scale units, each with its hub.
     pub units: BTreeMap<UnitId, UnitRecord>,
-    /// What all nodes understand: nothing above it is proposed, stored or sent.
+    /// The level that all nodes understand: nothing above it is proposed, stored or sent.
     pub level: Level,
+    /// The newest unit that was ever created. Numbers are not reused.
+    pub last_unit: UnitId,
+    /// Counts the changes of the list of hubs, of their certificates and of the cluster key.
+    pub revision: u64,
+    /// The key that cluster commands need. Without one, the first hub's owner has these rights.
+    pub cluster_key: Option<SharedAccessPolicy>,
+    /// The certificates of hubs that do not use the nodes' own.
+    pub certificates: BTreeMap<UnitId, HubCertificate>,
 }
 
 /// One node of the cluster.
@@ -77,7 +87,7 @@ impl MetaState {
             .unwrap_or_else(MetaOutcome::Rejected)
     }
 
-    fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
+    pub(crate) fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
         if !self.is_formed() && !matches!(command, MetaCommand::Form { .. }) {
             return Err(MetaRejection::NotFormed);
         }
@@ -112,10 +122,15 @@ impl MetaState {
                 configuration,
                 read,
             } => {
+                self.check_names_are_free(Some(unit), &configuration)?;
                 let revision = self.settings(unit)?.configure(*configuration, read)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::Raise { level, asked } => self.raise(level, &asked)?,
+            MetaCommand::CreateUnit(unit) => return self.create_unit(*unit),
+            MetaCommand::DeleteUnit(unit) => return self.delete_unit(unit),
+            MetaCommand::SetClusterKey(key) => return Ok(self.set_cluster_key(key)),
+            MetaCommand::SetCertificate(unit, own) => return self.set_certificate(unit, own),
         }
         Ok(MetaOutcome::Done)
     }
@@ -133,26 +148,7 @@ impl MetaState {
         for (node, address) in nodes {
             self.nodes.insert(node, NodeRecord::new(address));
         }
-        let NewUnit {
-            partitions,
-            replication,
-            settings,
-        } = unit;
-        let placement = placement::plan(
-            &vec![Vec::new(); usize::from(partitions)],
-            &self.nodes.keys().copied().collect(),
-            replication,
-        );
-        let initial = placement.clone();
-        self.units.insert(
-            UnitId(0),
-            UnitRecord {
-                replication,
-                placement,
-                initial,
-                settings,
-            },
-        );
+        self.insert_unit(FIRST_UNIT, unit);
         Ok(())
     }
 
@@ -219,11 +215,12 @@ impl MetaState {
         Ok(())
     }
 
-    /// Fits every unit's placement to the nodes there are.
-    fn place(&mut self) {
-        let nodes: BTreeSet<NodeId> = self.nodes.keys().copied().collect();
+    /// Fits every unit's placement to the nodes there are, each one beside the older ones.
+    pub(crate) fn place(&mut self) {
+        let mut load = Load::new(self.nodes.keys().copied());
         for unit in self.units.values_mut() {
-            unit.placement = placement::plan(&unit.placement, &nodes, unit.replication);
+            unit.placement = placement::plan(&unit.placement, &load, unit.replication);
+            load.add(&unit.placement);
         }
     }
 
@@ -238,7 +235,7 @@ impl MetaState {
 // === impl UnitRecord ===
 
 impl UnitRecord {
-    /// What another cluster needs to form the same unit.
+    /// The unit as another cluster would create it.
     pub(crate) fn without_placement(&self) -> NewUnit {
         NewUnit {
             // It was formed from such a number.
@@ -252,7 +249,7 @@ impl UnitRecord {
 // === impl NodeRecord ===
 
 impl NodeRecord {
-    fn new(address: String) -> NodeRecord {
+    pub(crate) fn new(address: String) -> NodeRecord {
         NodeRecord {
             address,
             start: Start::default(),

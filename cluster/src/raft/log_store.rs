@@ -163,7 +163,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
         let entries = self.read(start..end)?;
-        // What was purged meanwhile must not become a gap in what a follower is sent.
+        // Entries that were purged meanwhile must not become a gap in a follower's log.
         let begins_there = entries
             .first()
             .is_some_and(|first| first.log_id().index == start);

@@ -10,6 +10,9 @@ use roost_partition::{Applied, Partition, Payload, Position};
 use super::types::Reply;
 use crate::meta::MetaMachine;
 
+/// The settings of many hubs do not fit one message.
+const META_CHUNK_BYTES: usize = 512 << 10;
+
 /// A group's state machine: the cluster's settings, or one partition of a hub.
 #[derive(Debug)]
 pub(crate) enum Machine {
@@ -20,7 +23,7 @@ pub(crate) enum Machine {
 /// A consistent view of a machine, read out chunk by chunk.
 #[derive(Debug)]
 pub(crate) enum Export {
-    Meta(Option<Bytes>),
+    Meta(Bytes),
     Partition(Box<roost_partition::Export>),
 }
 
@@ -90,7 +93,7 @@ impl Machine {
         match self {
             Machine::Meta(machine) => Ok((
                 machine.applied().clone(),
-                Export::Meta(Some(machine.encode().into())),
+                Export::Meta(machine.encode().into()),
             )),
             Machine::Partition(machine) => {
                 let export = machine.export().map_err(io::Error::other)?;
@@ -130,7 +133,10 @@ impl Export {
     /// The next chunk, or none at the end. Reads the disk.
     pub(crate) fn next_chunk(&mut self) -> Result<Option<Bytes>, io::Error> {
         match self {
-            Export::Meta(bytes) => Ok(bytes.take()),
+            Export::Meta(bytes) => {
+                let chunk = bytes.split_to(bytes.len().min(META_CHUNK_BYTES));
+                Ok((!chunk.is_empty()).then_some(chunk))
+            }
             Export::Partition(export) => export.next_chunk().map_err(io::Error::other),
         }
     }

@@ -29,7 +29,7 @@ use super::machine::Export;
 use super::snapshot::SnapshotData;
 use super::types::{LogId, TypeConfig, Vote};
 use crate::blocking;
-use crate::kinds;
+use crate::message_kinds;
 use crate::metrics;
 use crate::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamReceiver};
 
@@ -132,8 +132,11 @@ impl PeerClient {
             leader_commit: first.leader_commit,
         };
         let message = append_request_bytes(&request);
-        // Who does not answer or has something else is searched as openraft does it.
-        let answer = self.call(kinds::APPEND, message, option).await.ok()?;
+        // For a follower that does not answer, or whose log differs, openraft searches as usual.
+        let answer = self
+            .call(message_kinds::APPEND, message, option)
+            .await
+            .ok()?;
         let upto = append_result_from(answer).ok()?.ok()??;
         Some(Shown {
             leader: request.vote,
@@ -166,7 +169,12 @@ impl PeerClient {
         put_snapshot_meta(&mut header, &snapshot.meta);
         let stream = self
             .network
-            .open(self.target, Lane::Bulk, kinds::SNAPSHOT, header.freeze())
+            .open(
+                self.target,
+                Lane::Bulk,
+                message_kinds::SNAPSHOT,
+                header.freeze(),
+            )
             .await
             .map_err(|error| StreamingError::from(rpc_error(error)))?;
         let answer = stream_export(stream, export).await;
@@ -263,7 +271,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = append_request_bytes(&request);
-        let answer = self.call(kinds::APPEND, message, option).await?;
+        let answer = self.call(message_kinds::APPEND, message, option).await?;
         Ok(append_result_from(answer).map_err(malformed)?.into())
     }
 
@@ -278,7 +286,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     {
         Box::pin(async move {
             let mut input = input.fuse();
-            // The input applies the back-off: who opens the stream before asking for the first
+            // The input applies the back-off: a caller that opens the stream before asking for the first
             // request never waits, and spins for as long as the peer is down.
             let Some(first) = next_needed(&mut input).await else {
                 return Ok(futures::stream::empty().boxed());
@@ -292,7 +300,12 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             let header = self.addressed(&[]);
             let stream = self
                 .network
-                .open(self.target, Lane::Control, kinds::APPEND_STREAM, header)
+                .open(
+                    self.target,
+                    Lane::Control,
+                    message_kinds::APPEND_STREAM,
+                    header,
+                )
                 .await
                 .map_err(rpc_error)?;
             let (mut sender, receiver) = stream.split();
@@ -317,7 +330,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let answer = self
-            .call(kinds::VOTE, vote_request_bytes(&request), option)
+            .call(message_kinds::VOTE, vote_request_bytes(&request), option)
             .await?;
         vote_response_from(answer).map_err(malformed)
     }
@@ -328,7 +341,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let answer = self
-            .call(kinds::PRE_VOTE, vote_request_bytes(&request), option)
+            .call(
+                message_kinds::PRE_VOTE,
+                vote_request_bytes(&request),
+                option,
+            )
             .await?;
         vote_response_from(answer).map_err(malformed)
     }
@@ -352,7 +369,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.call(
-            kinds::TRANSFER_LEADER,
+            message_kinds::TRANSFER_LEADER,
             transfer_request_bytes(&request),
             option,
         )

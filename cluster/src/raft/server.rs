@@ -12,29 +12,22 @@ use roost_engine::GroupId;
 use roost_model::NodeId;
 use tokio::sync::Mutex;
 
+use super::Raft;
 use super::encoding::{
     Malformed, append_request_from, append_result_bytes, get_snapshot_meta, get_vote, put_vote,
     transfer_request_from, vote_request_from, vote_response_bytes,
 };
 use super::log_store::LogStore;
+use super::pacemaker::Pacemaker;
 use super::snapshot::SnapshotData;
-use super::types::{LogId, Raft, TypeConfig};
+use super::types::{LogId, TypeConfig};
 use crate::blocking;
-use crate::group::Group;
-use crate::kinds;
+use crate::message_kinds;
 use crate::metrics;
+use crate::refusal::{BEHIND, MALFORMED, NO_SUCH_GROUP, STOPPED, refused};
 use crate::rpc::{Refused, Stream, StreamReceiver};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
-
-/// Refusal: this node hosts no replica of the group.
-pub(crate) const NO_SUCH_GROUP: u16 = 1;
-/// Refusal: the bytes were not understood.
-pub(crate) const MALFORMED: u16 = 2;
-/// Refusal: the replica has stopped.
-pub(crate) const STOPPED: u16 = 3;
-/// Refusal: the candidate is behind what this node has acknowledged.
-const BEHIND: u16 = 4;
 
 /// How long a snapshot waits until another one is installed; its sender tries again later.
 const TURN: Duration = Duration::from_secs(10);
@@ -52,6 +45,7 @@ struct Replica {
     raft: Raft,
     log: LogStore,
     promised: Option<LogId>,
+    pacemaker: Pacemaker,
 }
 
 impl std::fmt::Debug for RaftServer {
@@ -65,17 +59,36 @@ impl std::fmt::Debug for RaftServer {
 // === impl RaftServer ===
 
 impl RaftServer {
-    pub(crate) fn insert(&self, group: &Group) {
-        let replica = Replica {
-            raft: group.raft.clone(),
-            log: group.log.clone(),
-            promised: group.promised,
-        };
-        self.groups.insert(group.id, replica);
+    pub(crate) fn insert(
+        &self,
+        group: GroupId,
+        raft: Raft,
+        log: LogStore,
+        promised: Option<LogId>,
+    ) {
+        self.groups.insert(
+            group,
+            Replica {
+                raft,
+                log,
+                promised,
+                pacemaker: Pacemaker::default(),
+            },
+        );
     }
 
     pub(crate) fn remove(&self, group: GroupId) {
         self.groups.remove(&group);
+    }
+
+    /// Drives the heartbeats and election timeouts of all replicas.
+    pub(crate) async fn pace_replicas(self, heartbeat: Duration) {
+        loop {
+            tokio::time::sleep(heartbeat).await;
+            for replica in self.groups.iter() {
+                replica.pacemaker.beat(&replica.raft);
+            }
+        }
     }
 
     fn replica(&self, from: &mut Bytes) -> Result<Replica, Refused> {
@@ -91,11 +104,11 @@ impl RaftServer {
         self.replica(from).map(|replica| replica.raft)
     }
 
-    /// Whether this node's replica of a group has voted for nobody later than `leader` in `term`.
+    /// Whether the last vote of this node's replica of a group is for `leader` in `term`.
     ///
     /// Goes by the log, which gets a vote before any candidate hears of it, and so needs no turn of the
     /// replica's own task.
-    pub(crate) fn stands_by(&self, group: GroupId, leader: NodeId, term: u64) -> bool {
+    pub(crate) fn confirms(&self, group: GroupId, leader: NodeId, term: u64) -> bool {
         let log = self.groups.get(&group).map(|replica| replica.log.clone());
         let vote = log.and_then(|log| log.vote().ok().flatten());
         vote.is_some_and(|vote| {
@@ -117,24 +130,24 @@ impl RaftServer {
         let replica = self.replica(&mut message)?;
         let raft = &replica.raft;
         match kind {
-            kinds::VOTE => {
+            message_kinds::VOTE => {
                 let mut request = vote_request_from(&mut message).map_err(malformed)?;
                 replica.check_promise(&request)?;
                 let leader = raft.current_leader().await.map(NodeId);
                 request.leadership_transfer |= leader.is_some_and(leader_lost);
                 vote(raft, request).await
             }
-            kinds::PRE_VOTE => {
+            message_kinds::PRE_VOTE => {
                 let request = vote_request_from(&mut message).map_err(malformed)?;
                 replica.check_promise(&request)?;
                 let response = raft.pre_vote(request).await.map_err(stopped)?;
                 Ok(vote_response_bytes(&response))
             }
-            kinds::APPEND => {
+            message_kinds::APPEND => {
                 let request = append_request_from(message).map_err(malformed)?;
                 append(raft, request).await
             }
-            kinds::TRANSFER_LEADER => {
+            message_kinds::TRANSFER_LEADER => {
                 let request = transfer_request_from(&mut message).map_err(malformed)?;
                 raft.handle_transfer_leader(request)
                     .await
@@ -148,14 +161,19 @@ impl RaftServer {
 
     /// Serves an append stream until either side ends it.
     pub(crate) async fn append_stream(&self, mut header: Bytes, stream: Stream) {
-        let raft = match self.raft(&mut header) {
-            Ok(raft) => raft,
-            Err(_) => return, // dropping the stream resets it: the leader backs off
+        let Ok(Replica {
+            raft, pacemaker, ..
+        }) = self.replica(&mut header)
+        else {
+            return; // dropping the stream resets it: the leader backs off
         };
         let (mut sender, receiver) = stream.split();
         let requests = requests(receiver);
         let mut results = std::pin::pin!(raft.stream_append(requests));
         while let Some(Ok(result)) = results.next().await {
+            if result.is_ok() {
+                pacemaker.note_leader_contact();
+            }
             if sender.send(append_result_bytes(&result)).await.is_err() {
                 return;
             }
@@ -250,13 +268,6 @@ async fn append(raft: &Raft, request: AppendEntriesRequest<TypeConfig>) -> Resul
     let response = raft.append_entries(request).await.map_err(stopped)?;
     let result: StreamAppendResult<TypeConfig> = response.into_stream_result(prev, last);
     Ok(append_result_bytes(&result))
-}
-
-fn refused(code: u16, message: impl ToString) -> Refused {
-    Refused {
-        code,
-        message: message.to_string(),
-    }
 }
 
 fn malformed(error: Malformed) -> Refused {

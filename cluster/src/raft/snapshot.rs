@@ -1,4 +1,4 @@
-//! What openraft passes around as a snapshot: a view to send, or a stream that was received.
+//! openraft's snapshot data: a view to send, or a stream that was received.
 
 use super::machine::{Export, Import};
 

@@ -12,6 +12,7 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use roost_engine::SeededBug;
 use roost_partition::{Applied, Payload, Position};
+use tokio_util::sync::CancellationToken;
 
 use super::encoding::{get_membership, log_id, put_membership};
 use super::machine::{Export, Flusher, Import, Machine};
@@ -21,12 +22,17 @@ use crate::blocking;
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
+/// Entries of more bytes may take milliseconds to apply, so the thread hands its other tasks to another one first.
+const LONG_BATCH_BYTES: usize = 128 << 10;
+
 /// The adapter that openraft's state machine worker owns.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     machine: Machine,
     staging: PathBuf,
     flushed: Flushed,
+    /// Cancelled when nothing more will be applied.
+    pub(crate) dropped: CancellationToken,
 }
 
 /// The last entry whose effects were flushed since the replica was opened. What openraft calls the last
@@ -67,6 +73,7 @@ impl StateMachine {
             machine,
             staging,
             flushed,
+            dropped: CancellationToken::new(),
         }
     }
 
@@ -74,6 +81,20 @@ impl StateMachine {
     pub(crate) fn begin_import(&self) -> Result<Import, io::Error> {
         self.machine.import(&self.staging)
     }
+}
+
+impl Drop for StateMachine {
+    fn drop(&mut self) {
+        self.dropped.cancel();
+    }
+}
+
+fn command_bytes(batch: &[(Position, Payload)]) -> usize {
+    let lengths = batch.iter().map(|(_, payload)| match payload {
+        Payload::Command(bytes) => bytes.len(),
+        Payload::Blank | Payload::Membership(_) => 0,
+    });
+    lengths.sum()
 }
 
 fn copy(mut view: Export, mut import: Import) -> Result<Import, io::Error> {
@@ -141,7 +162,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             batch.push((position(&entry.log_id()), payload(entry.payload)));
             responders.push(responder);
         }
-        let replies = self.machine.apply(batch)?;
+        let replies = match command_bytes(&batch) > LONG_BATCH_BYTES {
+            true => blocking::here(|| self.machine.apply(batch)),
+            false => self.machine.apply(batch),
+        }?;
         for (responder, reply) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {
                 responder.send(reply);

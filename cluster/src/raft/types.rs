@@ -11,7 +11,6 @@ use openraft::{Entry as RaftEntry, EntryPayload, OptionalSend, RaftTypeConfig};
 use roost_partition::Answer;
 
 use crate::meta::MetaOutcome;
-use crate::raft::state_machine::StateMachine;
 
 /// openraft's parameters: opaque commands, numbered nodes, one leader per term.
 #[derive(Debug, Clone, Copy, Default, Eq, PartialEq, Ord, PartialOrd)]
@@ -40,7 +39,6 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = BoxedErrorSource;
 }
 
-pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
@@ -53,7 +51,7 @@ pub(crate) type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeCon
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Proposal(pub(crate) Bytes);
 
-/// What the machine answered to one log entry.
+/// The state machine's answer to one log entry.
 #[derive(Debug, Clone)]
 pub(crate) enum Reply {
     /// The entry carried no command.

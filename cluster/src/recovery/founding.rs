@@ -7,14 +7,13 @@ use std::path::{Path, PathBuf};
 use bytes::{Bytes, BytesMut};
 use openraft::storage::RaftLogStorage as _;
 use roost_engine::{GroupId, LogOptions, StateOptions, StateStore};
-use roost_model::{Level, NodeId, PartitionId, Timestamp};
+use roost_model::{Level, NodeId, Timestamp};
 use roost_partition::Position;
 use tokio::sync::watch;
 
 use super::RecoveryError;
-use crate::cluster::FIRST_UNIT;
 use crate::ids::{META_GROUP, partition_group};
-use crate::meta::{MetaCommand, MetaMachine, MetaState, NewUnit};
+use crate::meta::{MetaMachine, MetaState, NodeRecord};
 use crate::raft::encoding::{log_id, put_membership};
 use crate::raft::log_store::LogStore;
 use crate::raft::types::{Membership, Vote};
@@ -74,7 +73,7 @@ impl Founding {
     /// databases those of the folder.
     pub(super) async fn commit(
         self,
-        unit: NewUnit,
+        hubs: MetaState,
         roster: Roster,
         now: Timestamp,
     ) -> Result<(), RecoveryError> {
@@ -82,8 +81,8 @@ impl Founding {
         let members = only_voter(me);
         let first = Position { index: 1, term: 1 };
         let mut positions = vec![(META_GROUP, first)];
-        for id in (0..unit.partitions).map(PartitionId) {
-            let group = partition_group(FIRST_UNIT, id);
+        for (unit, id, _) in hubs.placements() {
+            let group = partition_group(unit, id);
             let position = roost_partition::fork(&self.state, group, id, members.clone(), now)?;
             positions.push((group, position));
         }
@@ -93,7 +92,7 @@ impl Founding {
             watch::Sender::default(),
             Level::NEWEST,
         )?
-        .found(&meta_state(unit, roster), first, members)?;
+        .found(&meta_state(hubs, roster), first, members)?;
         // It names the folder's node, and flushes everything.
         storage::next_incarnation(&self.state, &self.dir, me)?;
         write_logs(&self.work.0.join(LOG), me, &positions).await?;
@@ -109,23 +108,25 @@ fn only_voter(me: NodeId) -> Bytes {
     bytes.freeze()
 }
 
-fn meta_state(unit: NewUnit, roster: Roster) -> MetaState {
+/// The same hubs and keys in a cluster with another identity and other nodes.
+fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
+    let nodes = roster.nodes.into_iter();
     let mut state = MetaState {
+        cluster: Some(rand::random()),
+        nodes: nodes
+            .map(|(node, address)| (node, NodeRecord::new(address)))
+            .collect(),
         retired: roster.retired,
         // The first release cannot read a fork.
         level: Level::NEWEST,
-        ..MetaState::default()
+        ..hubs
     };
-    state.apply(MetaCommand::Form {
-        cluster: rand::random(),
-        nodes: roster.nodes,
-        unit: Box::new(unit),
-    });
-    // The groups exist: no node may initialize an empty one.
-    state
-        .units
-        .values_mut()
-        .for_each(|unit| unit.initial.clear());
+    for unit in state.units.values_mut() {
+        unit.placement.iter_mut().for_each(Vec::clear);
+        // The groups exist: no node may initialize an empty one.
+        unit.initial.clear();
+    }
+    state.place();
     state
 }
 

@@ -1,4 +1,4 @@
-//! From the folders of those who outlived a cluster's majority to one node that has the best of each group.
+//! From the folders of a cluster's surviving nodes to one node that has the best replica of each group.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -6,25 +6,25 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::{NodeId, PartitionId, Timestamp};
+use roost_model::{HubName, NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::Partition;
 use tokio::time::timeout;
 
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
 use super::survivor::{StoredReplica, Survivor, open_partition};
-use crate::cluster::FIRST_UNIT;
 use crate::config::ClusterConfig;
 use crate::confirm::is_majority;
 use crate::ids::partition_group;
-use crate::meta::{MetaState, NewUnit};
-use crate::storage::{StorageError, switch};
+use crate::meta::MetaState;
+use crate::storage::switch;
+use crate::storage_error::StorageError;
 use crate::transport::Transport;
 
 /// For a node to prove that it lives.
 const DIAL: Duration = Duration::from_secs(3);
 
-/// What survivors hold. Its methods block on the disk.
+/// The replicas that the survivors hold. Its methods block on the disk.
 #[derive(Debug)]
 pub struct Rescue {
     config: ClusterConfig,
@@ -33,8 +33,8 @@ pub struct Rescue {
     survivors: Vec<Survivor>,
     /// At the end of the longest log of the meta group.
     state: MetaState,
-    unit: NewUnit,
     meta: Replicas,
+    /// In the order of the placements in `state`.
     partitions: Vec<Replicas>,
 }
 
@@ -107,18 +107,13 @@ impl Rescue {
             }
             survivors.push(survivor);
         }
-        let unit = state
-            .units
-            .get(&FIRST_UNIT)
-            .ok_or_else(|| no_data(dir))?
-            .without_placement();
         let mut partitions = Vec::new();
-        for id in (0..unit.partitions).map(PartitionId) {
+        for (unit, id, _) in state.placements() {
             let mut replicas = Replicas::default();
             for (place, survivor) in survivors.iter().enumerate() {
                 replicas
                     .0
-                    .extend(survivor.replica(id)?.map(|replica| (place, replica)));
+                    .extend(survivor.replica(unit, id)?.map(|replica| (place, replica)));
             }
             partitions.push(replicas);
         }
@@ -127,22 +122,25 @@ impl Rescue {
             dir: dir.to_owned(),
             survivors,
             state,
-            unit,
             meta,
             partitions,
         })
     }
 
-    /// The hub that would be rescued.
-    pub fn unit(&self) -> &NewUnit {
-        &self.unit
+    /// The hubs that would be rescued.
+    pub fn hubs(&self) -> impl Iterator<Item = &HubName> {
+        self.state
+            .units
+            .values()
+            .map(|unit| &unit.settings.configuration.name)
     }
 
-    /// The replicas of the meta group (no id) and of each partition; the first one of each would be taken.
-    pub fn replicas(&self) -> impl Iterator<Item = (Option<PartitionId>, Vec<&StoredReplica>)> {
-        let partitions = (0..)
-            .map(|number| Some(PartitionId(number)))
-            .zip(&self.partitions);
+    /// The replicas of the meta group (none) and of each hub's partitions; the first one of each would be taken.
+    pub fn replicas(
+        &self,
+    ) -> impl Iterator<Item = (Option<(&HubName, PartitionId)>, Vec<&StoredReplica>)> {
+        let named = |(unit, id, _)| Some((self.state.hub_name(unit)?, id));
+        let partitions = self.state.placements().map(named).zip(&self.partitions);
         let groups = [(None, &self.meta)].into_iter().chain(partitions);
         groups.map(|(id, replicas)| (id, replicas.best_first()))
     }
@@ -187,9 +185,9 @@ impl Rescue {
         }
         let own = self.survivors.first().map(|own| &own.state);
         let founding = Founding::begin(&self.dir, own)?;
-        for (number, replicas) in (0..).zip(&self.partitions) {
+        for ((unit, id, _), replicas) in self.state.placements().zip(&self.partitions) {
             if let Some((place, _)) = replicas.best() {
-                self.take_replica(&founding, PartitionId(number), *place)?;
+                self.take_replica(&founding, unit, id, *place)?;
             }
         }
         let me = self.config.me();
@@ -198,13 +196,13 @@ impl Rescue {
             me,
             nodes: vec![(me, self.config.advertised())],
             retired: others
-                .chain(self.state.retired)
+                .chain(self.state.retired.iter().copied())
                 .filter(|node| *node != me)
                 .collect(),
         };
         // Their databases are closed before one of them is moved.
         drop(self.survivors);
-        founding.commit(self.unit, roster, now).await?;
+        founding.commit(self.state, roster, now).await?;
         Ok(before)
     }
 
@@ -212,17 +210,18 @@ impl Rescue {
     fn take_replica(
         &self,
         founding: &Founding,
+        unit: UnitId,
         id: PartitionId,
         place: usize,
     ) -> Result<(), RecoveryError> {
-        let (survivor, group) = (&self.survivors[place], partition_group(FIRST_UNIT, id));
+        let (survivor, group) = (&self.survivors[place], partition_group(unit, id));
         let is_own = place == 0;
         if !is_own {
             Partition::destroy(&founding.state, group)?;
         }
-        let mut partition = open_partition(&founding.state, id)?;
+        let mut partition = open_partition(&founding.state, unit, id)?;
         if !is_own {
-            let mut export = open_partition(&survivor.state, id)?.export()?;
+            let mut export = open_partition(&survivor.state, unit, id)?.export()?;
             let mut import = partition.import(founding.staging())?;
             while let Some(chunk) = export.next_chunk()? {
                 import.push(chunk)?;

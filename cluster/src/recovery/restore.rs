@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use roost_model::{NodeId, PartitionId, Timestamp};
+use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::{BackupRow, Partition, PartitionBackup};
 
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
-use crate::cluster::FIRST_UNIT;
+use crate::backup::HubRecord;
 use crate::config::ClusterConfig;
+use crate::hub_admin::new_cluster_key;
 use crate::ids::partition_group;
-use crate::meta::NewUnit;
+use crate::meta::{MetaCommand, MetaRejection, MetaState};
 use crate::storage::{LOG, STATE, switch};
 
 /// A restore that is under way. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
@@ -31,8 +32,13 @@ impl Restore {
 
     /// # Errors
     /// The database fails, as when the disk is full.
-    pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
-        let group = partition_group(FIRST_UNIT, partition);
+    pub fn write(
+        &self,
+        unit: UnitId,
+        partition: PartitionId,
+        rows: &[BackupRow],
+    ) -> Result<(), RecoveryError> {
+        let group = partition_group(unit, partition);
         Ok(BackupRow::write_all(rows, &self.0.state, group)?)
     }
 
@@ -40,29 +46,48 @@ impl Restore {
     ///
     /// # Errors
     /// As [`Restore::write`].
-    pub fn discard(&self, partition: PartitionId) -> Result<(), RecoveryError> {
+    pub fn discard(&self, unit: UnitId, partition: PartitionId) -> Result<(), RecoveryError> {
         Ok(Partition::destroy(
             &self.0.state,
-            partition_group(FIRST_UNIT, partition),
+            partition_group(unit, partition),
         )?)
     }
 
-    /// Founds a cluster of this node and the peers in its configuration.
+    /// Founds a cluster of this node and the peers in its configuration. The hubs get the units 0, 1, … in their order.
     ///
     /// # Errors
     /// A partition is not whole, or as [`Restore::write`].
     pub async fn commit(
         self,
-        unit: NewUnit,
-        partitions: &[PartitionBackup],
+        hubs: Vec<(HubRecord, impl AsRef<[PartitionBackup]>)>,
         config: &ClusterConfig,
         now: Timestamp,
     ) -> Result<(), RecoveryError> {
-        for (number, partition) in (0..).zip(partitions) {
-            partition.finish_restore(
-                &self.0.state,
-                partition_group(FIRST_UNIT, PartitionId(number)),
-            )?;
+        let mut state = MetaState {
+            // Else the first hub's owner would have rights over the others.
+            cluster_key: (hubs.len() > 1).then(new_cluster_key),
+            ..MetaState::default()
+        };
+        for (hub, partitions) in hubs {
+            let unit = Box::new(hub.unit);
+            let name = &unit.settings.configuration.name;
+            if state.hub_named(name.as_str()).is_some() {
+                return Err(MetaRejection::NameTaken(name.to_string()).into());
+            }
+            state.try_apply(match state.is_formed() {
+                true => MetaCommand::CreateUnit(unit),
+                false => MetaCommand::Form {
+                    cluster: hub.cluster,
+                    nodes: Vec::new(),
+                    unit,
+                },
+            })?;
+            let id = state.last_unit;
+            state.try_apply(MetaCommand::SetCertificate(id, hub.certificate))?;
+            for (number, partition) in (0..).zip(partitions.as_ref()) {
+                partition
+                    .finish_restore(&self.0.state, partition_group(id, PartitionId(number)))?;
+            }
         }
         let peers = config.peers.iter();
         let peers = peers.map(|peer| (NodeId(peer.id), peer.address.clone()));
@@ -71,6 +96,6 @@ impl Restore {
             nodes: peers.chain([(config.me(), config.advertised())]).collect(),
             retired: BTreeSet::new(),
         };
-        self.0.commit(unit, roster, now).await
+        self.0.commit(state, roster, now).await
     }
 }

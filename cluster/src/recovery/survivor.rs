@@ -1,4 +1,4 @@
-//! What the data folder of a stopped node holds. Its rows and logs are only read.
+//! Inspects the data folder of a stopped node. Its rows and logs are only read.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -6,12 +6,11 @@ use std::path::Path;
 
 use openraft::entry::RaftEntry as _;
 use roost_engine::{GroupId, LogOptions, StateOptions, StateStore};
-use roost_model::{Level, NodeId, PartitionId, Timestamp};
+use roost_model::{Level, NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::{Applied, Envelope, Partition, PartitionSettings, Payload, Position};
 use tokio::sync::watch;
 
 use super::RecoveryError;
-use crate::cluster::FIRST_UNIT;
 use crate::ids::{META_GROUP, partition_group};
 use crate::meta::{MetaMachine, MetaState, decode_command};
 use crate::raft::encoding::get_membership;
@@ -38,13 +37,13 @@ pub struct StoredReplica {
     pub last: Position,
     /// When the last write of a partition was proposed, if the log still has it.
     pub written_at: Option<Timestamp>,
-    /// What it may lack.
+    /// The writes that it may lack.
     pub completeness: Completeness,
     /// The sets of voters of its newest membership.
     pub(super) voters: Vec<BTreeSet<u64>>,
 }
 
-/// What a replica can tell of acknowledged writes that it lacks.
+/// The acknowledged writes that a replica may lack, by its last role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Completeness {
     /// It was no voter: it was still being filled, or had been let go. Anything may be missing.
@@ -100,9 +99,14 @@ impl Survivor {
     }
 
     /// Its replica of a partition, if it has one.
-    pub(super) fn replica(&self, id: PartitionId) -> Result<Option<StoredReplica>, RecoveryError> {
-        let group = partition_group(FIRST_UNIT, id);
-        let Some(replica) = self.describe(group, open_partition(&self.state, id)?.applied())?
+    pub(super) fn replica(
+        &self,
+        unit: UnitId,
+        id: PartitionId,
+    ) -> Result<Option<StoredReplica>, RecoveryError> {
+        let group = partition_group(unit, id);
+        let Some(replica) =
+            self.describe(group, open_partition(&self.state, unit, id)?.applied())?
         else {
             return Ok(None);
         };
@@ -203,9 +207,10 @@ impl Survivor {
 
 pub(super) fn open_partition(
     state: &StateStore,
+    unit: UnitId,
     id: PartitionId,
 ) -> Result<Partition, RecoveryError> {
-    let group = partition_group(FIRST_UNIT, id);
+    let group = partition_group(unit, id);
     Ok(Partition::open(
         state.clone(),
         group,

@@ -1,4 +1,4 @@
-//! What a node does with the calls and streams of its peers.
+//! The receiver of peers' calls and streams.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Which peers can be reached, told to whoever wants to know.
+//! Publishes which peers can be reached.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,7 @@ impl Board {
     }
 
     pub(crate) fn events(&self) -> broadcast::Receiver<LinkEvent> {
-        // Not between a change and its event: who sees the change is not told of it again.
+        // Not between a change and its event: a subscriber that sees the change gets no event for it.
         let _owners = self.owners.lock();
         self.events.subscribe()
     }

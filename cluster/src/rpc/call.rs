@@ -1,4 +1,4 @@
-//! What a call can come to, other than its answer.
+//! The errors of a call.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thiserror::Error;

@@ -47,7 +47,7 @@ pub(crate) struct Connection {
     closed: CancellationToken,
 }
 
-/// What is under way, by id.
+/// The calls and streams in flight, by id.
 #[derive(Debug)]
 struct Table<T> {
     entries: HashMap<u64, T>,

@@ -1,4 +1,4 @@
-//! What the tasks of a node's mux share.
+//! The shared state of a node's mux.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,13 +24,13 @@ use crate::transport::Transport;
 pub(crate) struct Core {
     pub(crate) me: NodeId,
     pub(crate) options: NetworkOptions,
-    /// What peers are told from now on.
+    /// The identity that later handshakes carry.
     pub(crate) identity: RwLock<Option<ClusterIdentity>>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acceptor: Arc<dyn Acceptor>,
     pub(crate) board: Board,
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
-    /// What peers dialed; one connection per peer and lane.
+    /// The connections that peers dialed, one per peer and lane.
     pub(crate) accepted: Mutex<BTreeMap<(NodeId, Lane), Arc<Connection>>>,
     /// When the certificates run out with which peers connected.
     pub(crate) certificates: Mutex<BTreeMap<NodeId, Timestamp>>,
@@ -76,7 +76,7 @@ impl Core {
         }
     }
 
-    /// What this node says about itself.
+    /// This node's hello.
     pub(crate) fn hello(&self, lane: Lane) -> Hello {
         Hello {
             node: self.me,
@@ -138,7 +138,7 @@ impl Core {
             return;
         }
         self.removed.write().clone_from(nodes);
-        // Who is welcomed at this moment looks again once it is on the list.
+        // A connection that is being accepted right now checks again once it is on the list.
         let accepted: Vec<_> = self.accepted.lock().values().cloned().collect();
         let theirs = accepted.iter().filter(|live| nodes.contains(&live.peer()));
         theirs.for_each(|connection| connection.close());

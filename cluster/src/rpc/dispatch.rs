@@ -1,4 +1,4 @@
-//! What each received frame does.
+//! Handles each received frame.
 
 use std::sync::Arc;
 

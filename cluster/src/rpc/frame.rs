@@ -19,7 +19,7 @@ pub(crate) const HEAD: usize = LENGTH + HEADER;
 /// Longest payload of a call, an answer, a stream's header or one message of a stream, in bytes.
 pub const MAX_PAYLOAD: usize = MAX_FRAME - HEADER;
 
-/// What a frame is for. Codes are never reused.
+/// The type of a frame. Codes are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FrameKind {
     /// First frame of each side.
@@ -104,7 +104,7 @@ impl Frame {
         Frame::new(kind, 0, id, Bytes::new())
     }
 
-    /// What stands before the payload on the wire.
+    /// The header in front of the payload.
     pub(crate) fn head(&self) -> [u8; HEAD] {
         // Payloads are bounded by MAX_PAYLOAD before they become frames.
         let length = (HEADER + self.payload.len()) as u32;

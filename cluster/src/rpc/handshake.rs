@@ -83,7 +83,7 @@ impl HandshakeError {
     /// Whether the peer may just not be there, or not yet.
     pub(crate) fn is_absence(&self) -> bool {
         match self {
-            // Of TLS, which has met somebody.
+            // An error of TLS: something listens at the address.
             HandshakeError::Transport(TransportError::Io(error)) | HandshakeError::Io(error) => {
                 error.kind() != io::ErrorKind::InvalidData
             }
@@ -198,7 +198,7 @@ async fn write_frames(io: &mut Box<dyn ByteStream>, frames: &[Frame]) -> io::Res
     io.flush().await
 }
 
-/// What follows the hello stays in the decoder.
+/// Bytes behind the hello stay in the decoder.
 async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), HandshakeError> {
     let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
     let frame = read_frame(io, &mut decoder).await?;
@@ -207,7 +207,8 @@ async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), Ha
             let mut hello = Hello::decode(frame.payload)?;
             if frame.detail == IDENTIFIED {
                 let identity = read_frame(io, &mut decoder).await?;
-                hello.identity = Some(ClusterIdentity::decode(identity.payload)?);
+                hello.identity =
+                    Some(ClusterIdentity::decode(identity.payload).map_err(HelloError::from)?);
             }
             hello
         }

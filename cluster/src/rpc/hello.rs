@@ -1,4 +1,4 @@
-//! What two nodes tell each other before anything else.
+//! The first frame in each direction of a connection.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
 use roost_model::{Incarnation, NodeId};

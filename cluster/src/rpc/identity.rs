@@ -7,16 +7,15 @@
 //!  u8 tag │ u16 length │ value        again and again; unknown tags are passed over
 //! ```
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
 use roost_model::{Level, NodeId};
 
 use super::handshake::HandshakeError;
-use super::hello::HelloError;
 
 const CLUSTER: u8 = 1;
 const LEVELS: u8 = 2;
 
-/// What a node says of its cluster and of its release.
+/// The cluster and the release that a node names in its handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterIdentity {
     /// The number that the cluster drew when it was formed; none before.
@@ -45,13 +44,16 @@ impl ClusterIdentity {
         out.freeze()
     }
 
-    pub(crate) fn decode(mut bytes: Bytes) -> Result<ClusterIdentity, HelloError> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Result<ClusterIdentity, TryGetError> {
         let mut identity = ClusterIdentity::default();
         while bytes.has_remaining() {
             let tag = bytes.try_get_u8()?;
             let length = usize::from(bytes.try_get_u16_le()?);
             if bytes.remaining() < length {
-                return Err(HelloError::Malformed);
+                return Err(TryGetError {
+                    requested: length,
+                    available: bytes.remaining(),
+                });
             }
             let mut value = bytes.split_to(length);
             match tag {

@@ -1,4 +1,4 @@
-//! What the mux measures.
+//! The metrics of the mux.
 
 use metrics::{Counter, Unit, counter, describe_counter, describe_gauge, gauge};
 
@@ -75,7 +75,7 @@ pub fn describe_metrics() {
     );
 }
 
-/// What one connection carries. A look-up for every flush would show in the profile.
+/// The counters of one connection. A look-up for every flush would show in the profile.
 pub(crate) struct Traffic {
     frames_sent: Counter,
     bytes_sent: Counter,

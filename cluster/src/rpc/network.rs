@@ -108,7 +108,7 @@ impl Network {
         self.inner.core.turn_away(nodes);
     }
 
-    /// What peers are told of the cluster and of this release with every connection from now on.
+    /// Sets the cluster identity that later handshakes carry.
     pub fn identify(&self, identity: Option<ClusterIdentity>) {
         *self.inner.core.identity.write() = identity;
     }

@@ -1,4 +1,4 @@
-//! What a node's mux is told at its start.
+//! The settings of a node's mux.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::identity::ClusterIdentity;
 pub struct NetworkOptions {
     /// Links between clusters of differing names are refused.
     pub cluster: String,
-    /// What peers are told of the cluster and of this release; nothing, as the first release does, when absent.
+    /// The cluster identity for handshakes. Without one the node greets as the first release does.
     pub identity: Option<ClusterIdentity>,
     /// How often this node has started; a newer incarnation's connections replace an older one's.
     pub incarnation: Incarnation,

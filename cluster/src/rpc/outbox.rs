@@ -1,4 +1,4 @@
-//! What waits for one connection's writer.
+//! The bounded queue in front of one connection's writer.
 //!
 //! Frames that local callers make (calls, opens, data) first take room, and wait for it. Answers
 //! are bounded by the calls they answer. The rest (pings, credit, resets) is small and follows
@@ -15,7 +15,7 @@ use super::slots::Slot;
 
 /// Frames without a bound of their own that may wait.
 const MAX_SIGNALS: usize = 64 * 1024;
-/// What a frame costs besides its payload.
+/// A frame's cost besides its payload.
 const OVERHEAD: usize = HEAD + 50;
 
 /// A bounded queue of frames.

@@ -99,7 +99,7 @@ pub(crate) async fn run(
                 let _ = tokio::io::copy(&mut incoming, &mut tokio::io::sink()).await;
             }
         };
-        // Only who has dialed wants to know: it dials again.
+        // Only the dialer needs the reason: it dials again.
         let limit = match connection.acceptor {
             Some(_) => FAREWELL,
             None => Duration::ZERO,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What a call costs besides its payload, so that empty calls are bounded, too.
+/// A call's cost besides its payload, so that empty calls are bounded, too.
 const OVERHEAD: usize = 256;
 
 /// The cost of a call in bytes, within a window.

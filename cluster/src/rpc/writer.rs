@@ -40,7 +40,7 @@ pub(crate) async fn write(
             () = connection.outbox().filled() => {}
             _ = ticks.tick() => connection.signal(Frame::signal(FrameKind::Ping, 0)),
         }
-        // Whoever is about to send gets the chance to share the flush, if somebody did the last time.
+        // Yields so that other senders can share this flush, if any shared the last one.
         if frames > 1 {
             tokio::task::yield_now().await;
         }

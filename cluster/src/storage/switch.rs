@@ -5,7 +5,7 @@
 //!                                  (from here on it counts)   replacement/log and state take their places
 //! ```
 //!
-//! Whoever opens the folder next finishes what a power cut has interrupted.
+//! The next opening of the folder finishes a switch that a power cut has interrupted.
 
 use std::fs::{self, File};
 use std::io;

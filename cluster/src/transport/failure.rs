@@ -27,7 +27,7 @@ pub(super) fn told(error: io::Error) -> io::Error {
     }
 }
 
-/// What the peer does not like about this node's certificate.
+/// Why the peer refuses this node's certificate.
 fn refused(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateExpired => {
@@ -44,7 +44,7 @@ fn refused(alert: AlertDescription) -> Option<&'static str> {
     })
 }
 
-/// What this node does not like about the peer's certificate.
+/// Why this node refuses the peer's certificate.
 fn refuses(reason: &CertificateError) -> Option<&'static str> {
     Some(match reason {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {

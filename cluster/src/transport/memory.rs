@@ -37,7 +37,7 @@ pub struct MemoryTransport {
     accepted: tokio::sync::Mutex<mpsc::Receiver<PeerStream>>,
 }
 
-/// What happens to bytes from one node to another.
+/// The state of the path from one node to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Path {
     /// They arrive.
@@ -69,7 +69,7 @@ impl MemoryNetwork {
         MemoryNetwork::default()
     }
 
-    /// Lets a node listen at `address`, instead of whoever did before.
+    /// Lets a node listen at `address`, in place of any earlier listener.
     pub fn bind(&self, node: NodeId, address: impl Into<String>) -> MemoryTransport {
         let address = address.into();
         let (sender, receiver) = mpsc::channel(BACKLOG);

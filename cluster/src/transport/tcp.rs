@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -10,27 +9,14 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use roost_model::NodeId;
 use rustls_pki_types::CertificateDer;
-use serde::{Deserialize, Serialize};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 
+pub use super::tls::CertificatePaths;
 use super::tls::{NodeTls, server_name};
 use super::{Credential, Incoming, PeerStream, Transport, TransportError, failure};
 
 /// Connections that the kernel completes before they are accepted.
 const BACKLOG: u32 = 256;
-
-/// The PEM files that a node proves itself with.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CertificatePaths {
-    /// The cluster's certificate authority; only what it signed is let in.
-    pub ca: PathBuf,
-    /// The node's certificate, then any intermediate ones. Carries the DNS name
-    /// `node-{id}.roost.internal` and may be used as client and as server.
-    pub certificate: PathBuf,
-    /// The certificate's private key.
-    pub key: PathBuf,
-}
 
 /// A bound listener, and the identity to dial and accept with.
 pub struct TcpTransport {

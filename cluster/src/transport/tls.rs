@@ -1,11 +1,12 @@
 //! Mutual TLS 1.3 between nodes.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use roost_model::{CertificateFacts, NodeId};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -14,9 +15,21 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::TransportError;
-use super::tcp::CertificatePaths;
 use crate::clock::{Clock as _, SystemClock};
 use crate::metrics;
+
+/// The PEM files that a node proves itself with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CertificatePaths {
+    /// The cluster's certificate authority; only what it signed is let in.
+    pub ca: PathBuf,
+    /// The node's certificate, then any intermediate ones. Carries the DNS name
+    /// `node-{id}.roost.internal` and may be used as client and as server.
+    pub certificate: PathBuf,
+    /// The certificate's private key.
+    pub key: PathBuf,
+}
 
 /// A node's TLS side: one certificate, used in both roles.
 pub(super) struct NodeTls {
@@ -26,7 +39,7 @@ pub(super) struct NodeTls {
     pub(super) authorities: Vec<CertificateDer<'static>>,
 }
 
-/// What a node's certificate must carry as a DNS name.
+/// The DNS name that a node's certificate must carry.
 pub(super) fn server_name(node: NodeId) -> Result<ServerName<'static>, TransportError> {
     let name = format!("node-{}.roost.internal", node.0);
     ServerName::try_from(name.clone()).map_err(|_| TransportError::Unresolved(name))

@@ -1,4 +1,4 @@
-//! What the frames of a backup add up to. Writing and reading check them in the same way.
+//! The order of the frames of a backup. Writing and reading check it in the same way.
 //!
 //! ```text
 //!  hub ─► rows of each partition ─► events of each partition ─► hub ─► end
@@ -28,7 +28,7 @@ pub(crate) struct Backup {
     pub(crate) partitions: Vec<PartitionBackup>,
 }
 
-/// What a frame means for its partition.
+/// The effect of a frame on its partition.
 #[derive(Debug)]
 pub(crate) enum Found {
     /// Further rows.

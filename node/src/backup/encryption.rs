@@ -17,7 +17,7 @@ use crate::files;
 
 const MAGIC: &[u8] = b"age-encryption.org/";
 
-/// The public key of somebody who may read a backup.
+/// A public key to which a backup is encrypted.
 #[derive(Debug, Clone)]
 pub(crate) struct Recipient(x25519::Recipient);
 

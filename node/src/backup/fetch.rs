@@ -24,11 +24,11 @@ const SILENCE: Duration = Duration::from_secs(20);
 /// How long attempts may fail without bringing the backup further.
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(1);
-/// What a backup with a rate may catch up on after a delay.
+/// The burst with which a rate-limited backup may catch up after a delay.
 const BURST: Duration = Duration::from_millis(50);
 const NO_PARTITION: PartitionId = PartitionId(0);
 
-/// What is read, and how fast.
+/// The scope and the rate limit of a backup.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
     pub(crate) events: bool,

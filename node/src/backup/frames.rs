@@ -18,7 +18,7 @@ use roost_model::PartitionId;
 const MAGIC: &[u8; 13] = b"roost-backup\n";
 const FORMAT: u8 = 1;
 
-/// What a frame holds. A number is never given to something else.
+/// The type of a frame's payload. Numbers are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// The hub's record.

@@ -1,6 +1,6 @@
 //! Reads a backup from its beginning to its end.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
@@ -24,6 +24,14 @@ pub(crate) struct InputArgs {
 }
 
 impl InputArgs {
+    /// Another backup, read with the same key file.
+    pub(crate) fn with_file(&self, file: &Path) -> Self {
+        Self {
+            file: file.to_owned(),
+            key: self.key.clone(),
+        }
+    }
+
     /// Hands everything in the backup to `visit`. It is known to be whole only when this has returned. Blocks.
     ///
     /// # Errors

@@ -1,6 +1,5 @@
 //! Writes a backup on a thread of its own. A file has its name only once it is whole and on disk.
 
-use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
@@ -10,12 +9,10 @@ use tokio::task::JoinHandle;
 
 use super::encryption::{Recipient, encrypt};
 use super::frames::{Frame, FrameWriter, Kind};
-use crate::files::{self, Access, FileError, Target};
+use crate::files::{self, FileError, PartFile, Target};
 
 /// Frames that wait for the disk.
 const FRAMES: usize = 32;
-/// A file is synced after so many bytes: gigabytes at once would hold up the fsyncs of a node on the same disk.
-const SYNC_STEP: usize = 8 << 20;
 
 /// Where a backup goes.
 #[derive(Debug)]
@@ -24,14 +21,6 @@ pub(crate) struct Output {
     frames: mpsc::Sender<Frame>,
     writer: JoinHandle<io::Result<()>>,
 }
-
-/// A file that is on disk once it is flushed.
-struct SteadyFile {
-    file: File,
-    unsynced: usize,
-}
-
-// === impl Output ===
 
 impl Output {
     /// # Errors
@@ -45,12 +34,11 @@ impl Output {
                 tokio::task::spawn_blocking(move || write_frames(stream, &recipients, queue))
             }
             Target::File(target) => {
-                let part = files::beside(&target, ".part");
-                let file = files::create(&part, Access::Owner).map_err(cannot)?;
+                let part = PartFile::of(target);
+                let file = part.create().map_err(cannot)?;
                 tokio::task::spawn_blocking(move || {
-                    write_frames(SteadyFile { file, unsynced: 0 }, &recipients, queue)
-                        .and_then(|()| files::rename_durably(&part, &target))
-                        .inspect_err(|_| drop(fs::remove_file(&part)))
+                    write_frames(file, &recipients, queue)?;
+                    part.commit()
                 })
             }
         };
@@ -77,7 +65,7 @@ impl Output {
     pub(crate) async fn close(self) -> anyhow::Result<()> {
         drop(self.frames);
         match self.writer.await? {
-            // Whoever gave up knows why.
+            // The sender has given up, and reports its own error.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
             written => Ok(written.map_err(|error| FileError::new("write", &self.path, error))?),
         }
@@ -99,22 +87,4 @@ fn write_frames(
             }
         }
     })
-}
-
-// === impl SteadyFile ===
-
-impl Write for SteadyFile {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.unsynced >= SYNC_STEP {
-            self.flush()?;
-        }
-        let written = self.file.write(bytes)?;
-        self.unsynced += written;
-        Ok(written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.unsynced = 0;
-        self.file.sync_data()
-    }
 }

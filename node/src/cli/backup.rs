@@ -27,7 +27,9 @@ Examples:
 
 A backup holds identities, twins, policies, settings, authorities, consumer groups, checkpoints,
 messages, dead letters, feedback and events. All keys of the hub are in it. The nodes' certificates
-and configuration files are not. `roost restore` brings it back.";
+and configuration files are not. `roost restore` brings it back.
+
+A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
 
 /// Save everything that a running hub holds
 #[derive(Debug, Args)]

@@ -56,7 +56,7 @@ struct ListArgs {
 /// Register an authority, or another certificate for one
 #[derive(Debug, Args)]
 struct AddArgs {
-    /// What to call it: letters, digits, `-`, `.` and `_`
+    /// A name for the authority: letters, digits, `-`, `.` and `_`
     name: String,
 
     /// Its certificate, PEM or DER

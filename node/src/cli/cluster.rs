@@ -1,5 +1,6 @@
-//! `roost cluster status`, `verify`, `join`, `remove` and `upgrade`
+//! `roost cluster status`, `verify`, `join`, `remove`, `upgrade` and `key`
 
+mod key;
 mod status;
 mod verify;
 
@@ -20,9 +21,12 @@ Examples:
   roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started
   roost cluster remove --id 2                          node 2 is dead or is to be taken away
   roost cluster upgrade                                when all nodes run the new release for good
+  roost cluster key --out cluster.key                  before a second hub is created
 
 To replace a dead node: start a new one under a new id with the same peers in its configuration,
-join it, then remove the dead one. The hub serves throughout.";
+join it, then remove the dead one. All hubs serve throughout.
+
+These commands need the cluster key or, as long as there is none, the key of the hub's owner.";
 
 /// See and change which nodes form the cluster
 #[derive(Debug, Args)]
@@ -39,6 +43,7 @@ enum ClusterCommand {
     Join(JoinArgs),
     Remove(RemoveArgs),
     Upgrade(UpgradeArgs),
+    Key(key::KeyArgs),
 }
 
 /// Take a running node into the cluster
@@ -90,13 +95,14 @@ impl ClusterArgs {
             ClusterCommand::Join(args) => args.execute().await,
             ClusterCommand::Remove(args) => args.execute().await,
             ClusterCommand::Upgrade(args) => args.execute().await,
+            ClusterCommand::Key(args) => args.execute().await,
         }
     }
 }
 
 impl JoinArgs {
     async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let body = json!({ "id": self.id, "address": self.address });
         client
             .send_json(Method::POST, &["admin", "cluster", "nodes"], &body)
@@ -108,7 +114,7 @@ impl JoinArgs {
 
 impl RemoveArgs {
     async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         client
             .delete(&["admin", "cluster", "nodes", &self.id.to_string()])
             .await?;
@@ -119,7 +125,7 @@ impl RemoveArgs {
 
 impl UpgradeArgs {
     async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let path = ["admin", "cluster", "upgrade"];
         let answer = client.send_json(Method::POST, &path, &json!({})).await?;
         let Raised { level } = answer.json().await?;
@@ -127,6 +133,11 @@ impl UpgradeArgs {
         say!("{done}: the cluster works at level {level}");
         Ok(())
     }
+}
+
+/// The query that chooses a hub; without it a node means the first one.
+fn hub_query(hub: Option<&str>) -> Vec<(&'static str, &str)> {
+    Vec::from_iter(hub.map(|hub| ("hub", hub)))
 }
 
 fn address(text: &str) -> Result<String, String> {

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use roost_model::limits::MAX_PARTITIONS;
 
-use super::DEFAULT_DATA;
-use crate::dev::{self, Options};
+use crate::dev::{self, DEFAULT_DATA, Options};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -16,6 +15,11 @@ Examples:
   roost dev --fresh                delete what an earlier run left and start anew
   kill -9 PID                      try it: no acknowledged message is lost, and the printed
                                    command starts the node again
+
+A second hub, in another terminal:
+  roost cluster key
+  roost hub create b.local
+  roost device create thermostat-1 --hub b.local
 
 Devices and back ends use the standard ports 8883 and 443. On most systems port 443 needs
   sudo sysctl -w net.ipv4.ip_unprivileged_port_start=443
@@ -39,11 +43,11 @@ pub(super) struct DevArgs {
     #[arg(long)]
     fresh: bool,
 
-    /// Name of the hub [default: roost.local]
+    /// Name of the first hub [default: roost.local]
     #[arg(long, value_name = "NAME")]
     hub: Option<String>,
 
-    /// Partitions of the event stream [default: 16]
+    /// Partitions of the event stream [default: 4, or as many as the folder has]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_PARTITIONS)))]
     partitions: Option<u16>,
 

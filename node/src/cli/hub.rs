@@ -1,5 +1,9 @@
 //! `roost hub …`
 
+mod certificate;
+mod create;
+mod delete;
+mod list;
 mod set;
 
 use clap::{Args, Subcommand};
@@ -17,11 +21,18 @@ Examples:
   roost hub set retention.age=7d retention.partition_size=\"20 GiB\"
   roost hub set events=twinChangeEvents,deviceConnectionStateEvents
   roost hub set aliases=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4     clients may use these names, too
+  roost hub certificate set chain.pem --key key.pem
+
+Several hubs in one cluster (docs/hubs.md):
+  roost cluster key --out cluster.key                           once
+  roost hub create b.example.com --connection-string cluster.key
+  roost hub list --connection-string cluster.key
+  roost hub delete b.example.com --connection-string cluster.key
 
 A change is in force on all nodes when the command ends, and stays. What the configuration files of
-nodes say about the hub counts only when it is created. docs/settings.md explains every setting.";
+nodes say counts only when the first hub is created. docs/settings.md explains every setting.";
 
-/// Show and change names, retention, events and limits of the hub
+/// Create and delete hubs; show and change their names, limits, retention and certificate
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct HubArgs {
@@ -33,6 +44,10 @@ pub(super) struct HubArgs {
 enum HubCommand {
     Show(ShowArgs),
     Set(set::SetArgs),
+    Certificate(certificate::CertificateArgs),
+    Create(create::CreateArgs),
+    List(list::ListArgs),
+    Delete(delete::DeleteArgs),
 }
 
 /// Show every setting, and its default where it has another value
@@ -51,6 +66,10 @@ impl HubArgs {
         match self.command {
             HubCommand::Show(args) => args.execute().await,
             HubCommand::Set(args) => args.execute().await,
+            HubCommand::Certificate(args) => args.execute().await,
+            HubCommand::Create(args) => args.execute().await,
+            HubCommand::List(args) => args.execute().await,
+            HubCommand::Delete(args) => args.execute().await,
         }
     }
 }
@@ -58,7 +77,7 @@ impl HubArgs {
 impl ShowArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let hub = read(&client).await?;
+        let hub = read_settings(&client).await?;
         if self.json {
             say!("{}", pretty_json(&hub)?);
             return Ok(());
@@ -75,7 +94,7 @@ impl ShowArgs {
     }
 }
 
-async fn read(client: &ServiceClient) -> anyhow::Result<Value> {
+async fn read_settings(client: &ServiceClient) -> anyhow::Result<Value> {
     Ok(client.get(&["admin", "hub"], &[]).await?.json().await?)
 }
 

@@ -1,4 +1,4 @@
-//! Which device or module a command is about.
+//! The arguments that name a device or module.
 
 use clap::Args;
 use roost_model::{DeviceId, Identity, ModuleId};

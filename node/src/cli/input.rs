@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, bail};
-use roost_model::text::{document, is_blank};
+use anyhow::{Context as _, bail, ensure};
+use roost_model::text::{document, is_blank, tidy};
 use roost_model::{DeviceId, InvalidId, ModuleId, SymmetricKey};
 use serde_json::value::RawValue;
 
@@ -39,6 +39,24 @@ pub(super) fn key(option: &str, given: &str) -> anyhow::Result<SymmetricKey> {
     let text = files::secret(given).with_context(|| option.to_owned())?;
     let wanted = || format!("{option} takes a key, a file with one, or `-` for standard input");
     SymmetricKey::from_base64(&text).with_context(wanted)
+}
+
+/// Warns of a step that cannot be undone, and has a name typed to confirm it; `option` does that in scripts.
+///
+/// # Errors
+/// Something else is typed, or standard input has ended.
+pub(super) fn confirm_name(name: &str, warning: &str, option: &str) -> anyhow::Result<()> {
+    eprint!("{warning}\nType {name} to go on: ");
+    let mut typed = String::new();
+    if std::io::stdin().read_line(&mut typed)? == 0 {
+        eprintln!();
+        bail!("not confirmed with {name}; nothing has changed. Scripts confirm with {option}");
+    }
+    ensure!(
+        tidy(&typed).eq_ignore_ascii_case(name),
+        "not confirmed with {name}; nothing has changed"
+    );
+    Ok(())
 }
 
 /// A device's id, without blanks and invisible characters that were copied with it.

@@ -67,7 +67,7 @@ struct DeviceCaArgs {
     #[arg(long, value_name = "DIR", default_value = "device-pki")]
     pki: PathBuf,
 
-    /// What the authority calls itself
+    /// The authority's common name
     #[arg(long, value_name = "TEXT", default_value = "Device authority")]
     name: String,
 

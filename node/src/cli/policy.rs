@@ -21,6 +21,7 @@ Examples:
   roost policy update dashboards --rights ServiceConnect,RegistryRead
   roost policy delete dashboards
   roost policy recover --config node.toml          as root on a node, when the key is lost
+  roost policy recover --config node.toml --cluster
 
 Rights: RegistryRead, RegistryWrite (includes RegistryRead), ServiceConnect, DeviceConnect.
 A change is in force on all nodes when the command ends. It cuts connections of devices that were
@@ -74,7 +75,7 @@ impl PolicyArgs {
             PolicyCommand::Create(args) => args.execute().await,
             PolicyCommand::Update(args) => args.execute().await,
             PolicyCommand::Delete(args) => args.execute().await,
-            PolicyCommand::Recover(args) => args.execute().await,
+            PolicyCommand::Recover(args) => args.execute(),
             PolicyCommand::RotateKey(args) => args.execute().await,
         }
     }

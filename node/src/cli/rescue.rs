@@ -3,20 +3,21 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use roost_cluster::recovery::{Completeness, RecoveryError, Rescue};
 use roost_cluster::transport::tcp::TcpTransport;
-use roost_model::NodeId;
 use roost_model::text::tidy;
+use roost_model::{HubName, NodeId, PartitionId};
 
+use super::input::confirm_name;
 use crate::clock;
 use crate::config::NodeConfig;
 use crate::instance::Instance;
-use crate::output::{Paint, Table, say, tell};
+use crate::output::{Paint, Table, say};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -44,19 +45,42 @@ pub(super) struct RescueArgs {
     #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
     lost: Vec<u64>,
 
-    /// Partitions that go on although no survivor has a whole copy of them
-    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost")]
-    accept_loss: Vec<u16>,
+    /// Partitions that go on although no survivor has a whole copy of them: 3 of the first hub, HUB/3 of any
+    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost", value_parser = AcceptedLoss::parse)]
+    accept_loss: Vec<AcceptedLoss>,
 
-    /// The hub's name, in place of typing it when asked
+    /// The first hub's name, in place of typing it when asked
     #[arg(long, value_name = "HUB", requires = "lost")]
     confirm: Option<String>,
+}
+
+/// A partition in `--accept-loss`.
+#[derive(Debug, Clone)]
+struct AcceptedLoss {
+    /// `None` means the first hub.
+    hub: Option<HubName>,
+    id: PartitionId,
+}
+
+impl AcceptedLoss {
+    fn parse(text: &str) -> anyhow::Result<Self> {
+        let (hub, id) = match text.split_once('/') {
+            Some((hub, id)) => (Some(hub.parse()?), id),
+            None => (None, text),
+        };
+        let id = id
+            .parse()
+            .map(PartitionId)
+            .context("write for example 3 or b.example.com/3")?;
+        Ok(Self { hub, id })
+    }
 }
 
 impl RescueArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let config = NodeConfig::load(&self.config)?;
         let dir = &config.storage.dir;
+        refuse_repeated_folders(dir, &self.with)?;
         let mut claims = Vec::new();
         for dir in [dir].into_iter().chain(&self.with) {
             ensure!(
@@ -78,7 +102,7 @@ impl RescueArgs {
         }
         self.check_losses(&rescue)?;
         refuse_living(&rescue, &config).await?;
-        self.ask(&rescue, &lost)?;
+        self.confirm_by_name(&rescue, &lost)?;
         let before = rescue
             .commit(clock::after(Duration::ZERO))
             .await
@@ -88,7 +112,7 @@ impl RescueArgs {
             "{}: node {me} is a cluster of its own, and has the only copy",
             Paint::stdout().good("rescued")
         );
-        say!("  1. start it, and take a backup");
+        say!("  1. start it, and take a backup of each hub");
         say!("  2. let nodes join under new ids, with empty folders");
         say!("  3. delete {before}, which has its data from before");
         Ok(())
@@ -108,33 +132,59 @@ impl RescueArgs {
                 .first()
                 .is_none_or(|best| best.completeness == Completeness::Partial)
         });
-        let incomplete: Vec<u16> = incomplete.filter_map(|(id, _)| Some(id?.get())).collect();
+        let incomplete: Vec<_> = incomplete.filter_map(|(partition, _)| partition).collect();
+        let first = rescue.hubs().next();
+        let is_accepted = |(hub, id): &(&HubName, PartitionId)| {
+            let mut accepted = self.accept_loss.iter();
+            accepted.any(|loss| loss.id == *id && loss.hub.as_ref().or(first) == Some(hub))
+        };
         ensure!(
-            incomplete.iter().all(|id| self.accept_loss.contains(id)),
+            incomplete.iter().all(is_accepted),
             "there is no whole copy of some partitions, with their devices and events: restore a backup, bring \
              another survivor's folder with --with, or give them up with --accept-loss {}",
-            list(incomplete)
+            list(
+                incomplete
+                    .iter()
+                    .map(|(hub, id)| partition_name(rescue, hub, *id))
+            )
         );
         Ok(())
     }
 
-    fn ask(&self, rescue: &Rescue, lost: &str) -> anyhow::Result<()> {
-        let hub = rescue.unit().settings.configuration.name.as_str();
-        let mut typed = self.confirm.clone().unwrap_or_default();
-        if self.confirm.is_none() {
-            tell!(
+    fn confirm_by_name(&self, rescue: &Rescue, lost: &str) -> anyhow::Result<()> {
+        let hub = rescue
+            .hubs()
+            .next()
+            .context("the cluster has no hub")?
+            .as_str();
+        let Some(typed) = &self.confirm else {
+            let warning = format!(
                 "Switch the lost nodes ({lost}) off and wipe their disks: if they run where they cannot reach this\n\
-                 node, they are a second hub that devices may find. What only they have is given up.\n\
-                 Type {hub} to go on: "
+                 node, they are a second cluster that devices may find. Writes that only they have are given up."
             );
-            std::io::stdin().read_line(&mut typed)?;
-        }
+            return confirm_name(hub, &warning, "--confirm");
+        };
         ensure!(
-            tidy(&typed).eq_ignore_ascii_case(hub),
+            tidy(typed).eq_ignore_ascii_case(hub),
             "not confirmed with {hub}; nothing has changed"
         );
         Ok(())
     }
+}
+
+/// Refuses a folder that is named twice, whose second lock would look like a running node's.
+fn refuse_repeated_folders(own: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
+    let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    let mut seen = BTreeSet::new();
+    for other in others {
+        let name = other.display();
+        ensure!(
+            real(other) != real(own),
+            "--with {name} is this node's own data folder, which is always used: name only those of other survivors"
+        );
+        ensure!(seen.insert(real(other)), "--with names {name} twice");
+    }
+    Ok(())
 }
 
 async fn refuse_living(rescue: &Rescue, config: &NodeConfig) -> anyhow::Result<()> {
@@ -156,7 +206,10 @@ async fn refuse_living(rescue: &Rescue, config: &NodeConfig) -> anyhow::Result<(
 fn inventory(rescue: &Rescue) -> Table {
     let mut table = Table::new(["group", "node", "entry@term", "last write", "may lack"]);
     for (id, replicas) in rescue.replicas() {
-        let group = id.map_or_else(|| "settings".to_owned(), |id| format!("partition {id}"));
+        let group = id.map_or_else(
+            || "settings".to_owned(),
+            |(hub, id)| format!("partition {}", partition_name(rescue, hub, id)),
+        );
         if replicas.is_empty() {
             table.row([&group, "-", "-", "-", "everything: there is no copy"].map(str::to_owned));
         }
@@ -182,8 +235,37 @@ fn inventory(rescue: &Rescue) -> Table {
     table
 }
 
+/// A partition as `--accept-loss` takes it: with its hub's name if there are several hubs.
+fn partition_name(rescue: &Rescue, hub: &HubName, id: PartitionId) -> String {
+    match rescue.hubs().count() {
+        1 => id.to_string(),
+        _ => format!("{hub}/{id}"),
+    }
+}
+
 /// As options take it: `1,2`.
 fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     items.join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_is_recognized_under_another_path() {
+        let folder = tempfile::tempdir().unwrap();
+        let [own, link, other] = ["own", "link", "other"].map(|name| folder.path().join(name));
+        std::fs::create_dir(&own).unwrap();
+        std::os::unix::fs::symlink(&own, &link).unwrap();
+        let refusal = |others: &[PathBuf]| {
+            refuse_repeated_folders(&own, others)
+                .unwrap_err()
+                .to_string()
+        };
+        assert!(refusal(&[link]).contains("this node's own data folder"));
+        assert!(refusal(&[other.clone(), other.clone()]).contains("twice"));
+        assert!(refuse_repeated_folders(&own, &[other]).is_ok());
+    }
 }

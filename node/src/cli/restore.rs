@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
-use roost_model::{DeviceId, Twin, identity_key};
+use roost_model::{DeviceId, Twin, UnitId, identity_key};
 
 use crate::backup::{Found, InputArgs};
 use crate::clock;
@@ -25,21 +25,26 @@ const EXAMPLES: &str = "\
 Examples:
   roost restore hub.backup --config node.toml      the whole hub, into this node's empty folder
   roost restore hub.backup --device thermostat-1   one device, into the running hub
+  roost restore a.backup b.backup --config node.toml
 
-A whole hub is restored on one node of a new cluster, before any of its nodes runs. Start that node
+Whole hubs are restored on one node of a new cluster, before any of its nodes runs. Start that node
 first. The peers in its configuration start with empty folders and are sent their copies.
 
 A single device gets its keys, status, twin and modules back. Nothing else in the hub changes.";
 
-/// Bring a hub, or single devices, back from a backup
+/// Bring hubs, or single devices, back from backups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true)))]
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     input: InputArgs,
 
+    /// Backups of further hubs for the same cluster; the first backup becomes its first hub
+    #[arg(value_name = "MORE", conflicts_with = "device")]
+    further: Vec<PathBuf>,
+
     /// Restore everything into the empty data folder of this node
-    #[arg(long, value_name = "FILE", group = "what")]
+    #[arg(long, value_name = "FILE", group = "what", conflicts_with = "hub")]
     config: Option<PathBuf>,
 
     /// Restore this device into the running hub; may be given several times
@@ -53,37 +58,49 @@ pub(super) struct RestoreArgs {
 impl RestoreArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match &self.config {
-            Some(config) => self.restore_hub(&NodeConfig::load(config)?).await,
+            Some(config) => self.restore_hubs(&NodeConfig::load(config)?).await,
             None => self.restore_devices().await,
         }
     }
 
-    async fn restore_hub(&self, config: &NodeConfig) -> anyhow::Result<()> {
+    async fn restore_hubs(&self, config: &NodeConfig) -> anyhow::Result<()> {
         let dir = &config.storage.dir;
         let _instance = Instance::claim_for_repair(dir).await?;
         let failed = || format!("nothing was restored into {}", dir.display());
         let restore = Restore::begin(dir)?;
-        let backup = self.input.read(|found| {
-            Ok(match found {
-                Found::Rows(id, rows) => restore.write(id, &rows),
-                Found::Discard(id) => restore.discard(id),
-            }?)
-        });
-        let backup = backup.with_context(failed)?;
-        let (unit, now) = (backup.hub.unit.clone(), clock::after(Duration::ZERO));
+        let (mut hubs, mut summaries) = (Vec::new(), Vec::new());
+        let files = [&self.input.file].into_iter().chain(&self.further);
+        for (file, hub) in files.zip((0..).map(UnitId)) {
+            let backup = self.input.with_file(file).read(|found| {
+                Ok(match found {
+                    Found::Rows(id, rows) => restore.write(hub, id, &rows),
+                    Found::Discard(id) => restore.discard(hub, id),
+                }?)
+            });
+            let backup = backup.with_context(failed)?;
+            summaries.push(backup.to_string());
+            hubs.push((backup.hub, backup.partitions));
+        }
+        let now = clock::after(Duration::ZERO);
         restore
-            .commit(unit, &backup.partitions, &config.cluster, now)
+            .commit(hubs, &config.cluster, now)
             .await
             .with_context(failed)?;
+        let restored = Paint::stdout().good("restored");
         say!(
-            "{} into {}\n{backup}",
-            Paint::stdout().good("restored"),
-            dir.display()
+            "{restored} into {}\n{}",
+            dir.display(),
+            summaries.join("\n")
         );
         say!(
             "Start this node first, then its peers with empty folders: `roost cluster status --wait` ends\n\
              when all have their copies. Keys are those of the backup: replace again what was replaced since."
         );
+        if !self.further.is_empty() {
+            say!(
+                "The cluster has a new cluster key: `roost policy recover --cluster` prints it once the node runs."
+            );
+        }
         Ok(())
     }
 

@@ -45,7 +45,7 @@ pub(super) struct SimulateArgs {
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     window: u16,
 
-    /// What the devices' names begin with
+    /// The prefix of the devices' ids
     #[arg(long, default_value = "sim-")]
     prefix: String,
 

@@ -1,16 +1,13 @@
-//! The hub that the cluster serves. Read when the cluster is first formed; afterwards the hub has a
+//! The cluster's first hub. Read when the cluster is first formed; afterwards the hub has a
 //! configuration of its own.
 
 use std::path::PathBuf;
 
-use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS};
+use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS, MAX_REPLICATION};
 use roost_model::{EventSources, HubName, Retention};
 use serde::{Deserialize, Serialize};
 
 use super::ConfigError;
-
-/// Most copies of a partition.
-const MAX_REPLICATION: u8 = 7;
 
 /// `[hub]`
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -31,7 +28,7 @@ pub(crate) struct HubConfig {
     /// (`roost pki init` writes such a file). The founding nodes need it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) policies_file: Option<PathBuf>,
-    /// What the hub itself tells in the event stream, beside telemetry: `twinChangeEvents`,
+    /// The events that the hub itself writes to the stream, beside telemetry: `twinChangeEvents`,
     /// `deviceLifecycleEvents` and `deviceConnectionStateEvents`.
     #[serde(default)]
     pub(crate) events: EventSources,

@@ -71,7 +71,7 @@ fn read(file: &Path) -> Result<String, ConfigError> {
     }
 }
 
-/// What the values say. One value is taken where a list of them may stand.
+/// Deserializes the merged values. One value is taken where a list of them may stand.
 fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), ConfigError> {
     loop {
         let error = match figment.extract() {
@@ -85,7 +85,7 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
                 && !matches!(value, Value::Array(..))
         });
         let Some(alone) = alone else {
-            return Err(problem.told(file));
+            return Err(problem.into_error(file));
         };
         let list = match alone {
             Value::String(_, text) => text

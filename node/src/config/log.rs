@@ -1,4 +1,4 @@
-//! What a node writes about itself, and how.
+//! `[log]`: the filter and the format of a node's log.
 
 use roost_model::nearest::{Reach, nearest};
 use serde::{Deserialize, Serialize};
@@ -19,14 +19,14 @@ pub(crate) struct LogConfig {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogFormat {
-    /// For people; coloured when the output is a terminal.
+    /// Plain text, coloured when the output is a terminal.
     Text,
     /// One JSON object per line.
     Json,
 }
 
-/// What the libraries underneath say about themselves at `info` helps nobody who runs a hub. What `actix_http`
-/// says about bad requests is told with the peer by the HTTPS side. `openraft::raft` and the sink of `ntex_mqtt` tell
+/// The default filter, which silences libraries whose lines do not help an operator. The HTTPS listener logs bad
+/// requests with their peer in place of `actix_http`. `openraft::raft` and the sink of `ntex_mqtt` tell
 /// as an error, message by message, that a replica was stopped and that a device has gone. `rustls::msgs` warns of
 /// each client that dials an address and not a name.
 const FILTER: &str = "info,openraft=error,openraft::raft=off,actix_server=warn,actix_http=off,ntex_rt=warn,ntex_server=warn,ntex_io=warn,ntex_mqtt::v3::sink=off,rustls::msgs=error";
@@ -85,7 +85,7 @@ impl LogConfig {
 /// here it has to be a part that there is.
 ///
 /// # Errors
-/// What is neither a level nor such a name.
+/// A directive is neither a level nor such a name.
 pub(crate) fn directives(filter: &str) -> Result<String, String> {
     // Spans have commas and signs of their own.
     let told = if filter.contains('[') {

@@ -1,4 +1,4 @@
-//! What the values of a configuration are not, in the words of who has written them.
+//! Turns deserialization errors into messages in the terms of the configuration file.
 
 use std::path::Path;
 
@@ -49,7 +49,7 @@ impl Problem {
     }
 
     /// The error for who started the program: which key in which file or variable, and what is wrong.
-    pub(super) fn told(self, file: &Path) -> ConfigError {
+    pub(super) fn into_error(self, file: &Path) -> ConfigError {
         // The number of an element of a list says nothing that its value does not say.
         let names = self
             .path
@@ -146,7 +146,7 @@ fn actual(found: &Actual) -> String {
     }
 }
 
-/// What is wanted, likewise.
+/// Describes the expected type in the terms of the file.
 fn expected(wanted: &str) -> String {
     let word = match wanted {
         "u8" => "a whole number from 0 to 255",

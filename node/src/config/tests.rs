@@ -137,7 +137,7 @@ fn a_hub_has_1_to_128_partitions() {
     ] {
         let line = format!("partitions = {partitions}");
         with_file(
-            &EXAMPLE.replacen("# partitions = 16", &line, 1),
+            &EXAMPLE.replacen("# partitions = 4", &line, 1),
             |_, file| {
                 let loaded = NodeConfig::load(file);
                 assert_eq!(loaded.is_ok(), fits, "{partitions}");
@@ -161,8 +161,8 @@ fn values_out_of_range_are_errors_that_name_the_key() {
             "max_twin_depth = 33",
             "limits.max_twin_depth",
         ),
-        ("# partitions = 16", "partitions = 129", "hub.partitions"),
-        ("# partitions = 16", "partitions = 0", "hub.partitions"),
+        ("# partitions = 4", "partitions = 129", "hub.partitions"),
+        ("# partitions = 4", "partitions = 0", "hub.partitions"),
         ("# age = \"1day\"", "age = \"1s\"", "hub.retention.age"),
         (
             "# partition_size = \"4 GiB\"",
@@ -218,7 +218,7 @@ fn addresses_are_host_and_port() {
     }
 }
 
-/// What is said about the example with one text in the place of another.
+/// The error for the example with one text in the place of another.
 fn complaint(from: &str, to: &str) -> String {
     assert!(EXAMPLE.contains(from), "{from}");
     let mut told = String::new();

@@ -9,7 +9,7 @@ use super::NodeConfig;
 pub(super) const PREFIX: &str = "ROOST_";
 pub(super) const SEPARATOR: &str = "__";
 
-/// Of the scripts and tests of the project.
+/// Variables of the scripts and tests of the project.
 const SCRIPTS: [&str; 7] = [
     "ROOST_BINARY",
     "ROOST_CACHE",
@@ -36,7 +36,7 @@ fn name(key: &str) -> String {
     format!("{PREFIX}{}", key.to_ascii_uppercase())
 }
 
-/// What there is to say about variables that look as if they were for Roost and mean nothing to it.
+/// Warnings about variables that look as if they were for Roost and mean nothing to it.
 /// `commands` are those that commands read.
 pub(crate) fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
     let mut keys = Vec::new();

@@ -3,7 +3,6 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::ports::PortProblem;
 use crate::config::ConfigError;
 use crate::files::FileError;
 use crate::pki::PkiError;
@@ -44,8 +43,8 @@ pub(crate) enum DevError {
         "node {id} of this folder still runs as process {pid}, from an earlier `roost dev` or started by hand; stop it with `kill {pid}`"
     )]
     StillRunning { id: u8, pid: u32 },
-    #[error("{}", PortProblem::explain(.0))]
-    Ports(Vec<PortProblem>),
+    #[error("{0}")]
+    Ports(String),
     #[error(transparent)]
     File(#[from] FileError),
     #[error(transparent)]

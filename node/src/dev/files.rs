@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use roost_actors::Timings;
 use roost_amqp::AmqpConfig;
@@ -13,17 +12,14 @@ use roost_http::HttpConfig;
 use roost_model::{ByteSize, HubName, Level, Limits};
 use roost_mqtt::MqttConfig;
 
-use super::DevError;
 use super::nodes::{AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT};
 use super::rsa::RsaCertificate;
 use super::settings::Settings;
+use super::{CERTIFICATE_LIFETIME, DevError};
 use crate::config::{HubConfig, LogConfig, NodeConfig};
 use crate::files::{self, Access};
 use crate::pki::{Authority, ServerName};
 use crate::policies::Policies;
-
-/// How long the certificates are valid; they are made anew at every start.
-pub(super) const LIFETIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 60);
 
 /// Memory for blocks read from disk: the nodes share one machine.
 const CACHE: ByteSize = ByteSize::mebibytes(128);
@@ -31,7 +27,7 @@ const CACHE: ByteSize = ByteSize::mebibytes(128);
 /// Names for the machine itself that the certificate covers besides the hub's.
 const LOCAL_NAMES: [&str; 2] = ["localhost", "roost.local"];
 
-/// What the manifest has to tell about the files.
+/// The prepared files that the manifest refers to.
 #[derive(Debug)]
 pub(super) struct Prepared {
     pub(super) ca: PathBuf,
@@ -51,7 +47,7 @@ pub(super) fn prepare(
     let authority = Authority::load_or_create(directory, "Roost development authority")?;
     let names = server_names(settings, nodes);
     let server = authority
-        .issue_server(&names, LIFETIME)?
+        .issue_server(&names, CERTIFICATE_LIFETIME)?
         .write(directory, "server")?;
     let rsa = RsaCertificate {
         directory: directory.to_owned(),
@@ -67,7 +63,7 @@ pub(super) fn prepare(
     for node in nodes {
         let id = u64::from(node.id);
         let link = authority
-            .issue_node(id, LIFETIME)?
+            .issue_node(id, CERTIFICATE_LIFETIME)?
             .write(directory, &format!("node-{id}"))?;
         let certificates = CertificatePaths {
             ca: authority.certificate_file().to_owned(),

@@ -2,17 +2,22 @@
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use roost_model::HubName;
+use roost_model::{ConnectionString, HubName};
 use serde::{Deserialize, Serialize};
 
 use super::DevError;
 use super::files::Prepared;
-use super::nodes::{AMQP_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT};
+use super::nodes::{AMQP_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT, storage_of};
 use super::settings::Settings;
 use crate::files::{self, Access};
+use crate::owner_socket::{KeyRequest, NoSuchKey};
 
 const FILE: &str = "dev.json";
+
+/// How long a node may take to tell a key before the next one is asked: it may be paused.
+const KEY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The content of `dev.json`. Its form is relied on by test suites.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -95,6 +100,16 @@ impl Manifest {
         serde_json::from_str(&text)
             .map(Some)
             .map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    /// Asks the nodes in `directory` for a key that `dev.json` does not hold; `None` if no node answers.
+    pub(crate) fn request_key(
+        &self,
+        directory: &Path,
+        request: &KeyRequest,
+    ) -> Option<Result<ConnectionString, NoSuchKey>> {
+        let mut folders = self.nodes.iter().map(|node| storage_of(directory, node.id));
+        folders.find_map(|folder| request.send(&folder, KEY_TIMEOUT).ok())
     }
 
     /// Writes `dev.json`, readable by its owner only: it holds keys.

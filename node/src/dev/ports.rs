@@ -14,7 +14,7 @@ const MAX_NODES: u8 = u8::MAX;
 
 /// A port that a node needs and cannot have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PortProblem {
+struct PortProblem {
     address: SocketAddr,
     kind: ErrorKind,
 }
@@ -39,7 +39,7 @@ pub(super) fn check(nodes: &[DevNode]) -> Result<(), DevError> {
     if problems.is_empty() {
         Ok(())
     } else {
-        Err(DevError::Ports(problems))
+        Err(DevError::Ports(PortProblem::explain(&problems)))
     }
 }
 
@@ -56,8 +56,8 @@ pub(super) fn check_no_node_runs(directory: &Path) -> Result<(), DevError> {
 }
 
 impl PortProblem {
-    /// What is wrong and what to do about it, for each kind of problem once.
-    pub(super) fn explain(problems: &[Self]) -> String {
+    /// Names cause and remedy, for each kind of problem once.
+    fn explain(problems: &[Self]) -> String {
         let of_kind = |kind: ErrorKind| {
             let addresses: Vec<String> = problems
                 .iter()

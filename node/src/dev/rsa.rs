@@ -8,7 +8,7 @@ use std::thread;
 
 use roost_edge::CertificateFiles;
 
-use super::files::LIFETIME;
+use super::CERTIFICATE_LIFETIME;
 use crate::output::note;
 use crate::pki::{Authority, KeyKind, PkiError, ServerName};
 
@@ -27,7 +27,7 @@ impl RsaCertificate {
         self.directory.join(format!("{NAME}-key.pem"))
     }
 
-    /// For the configuration of the nodes.
+    /// The certificate's entry in the configuration of the nodes.
     pub(super) fn files(&self) -> CertificateFiles {
         CertificateFiles {
             certificate: self.directory.join(format!("{NAME}.pem")),
@@ -41,7 +41,7 @@ impl RsaCertificate {
     /// # Errors
     /// The key is damaged; the folder cannot be written.
     pub(super) fn issue(&self, authority: &Authority) -> Result<(), PkiError> {
-        let issued = authority.issue_server_for(&self.key(), &self.names, LIFETIME)?;
+        let issued = authority.issue_server_for(&self.key(), &self.names, CERTIFICATE_LIFETIME)?;
         issued.write(&self.directory, NAME)?;
         Ok(())
     }
@@ -55,7 +55,7 @@ impl RsaCertificate {
         let make = move || {
             let made = Authority::load(&rsa.directory).and_then(|authority| {
                 let authority = authority.with_keys(KeyKind::Rsa(BITS));
-                let issued = authority.issue_server(&rsa.names, LIFETIME)?;
+                let issued = authority.issue_server(&rsa.names, CERTIFICATE_LIFETIME)?;
                 Ok(issued.write(&rsa.directory, NAME)?)
             });
             if let Err(error) = made {

@@ -1,4 +1,4 @@
-//! What a development folder's cluster looks like: fixed at its first start, remembered in `dev.toml`.
+//! The shape of a development cluster: fixed at its first start, remembered in `dev.toml`.
 
 use std::fs;
 use std::io;
@@ -28,7 +28,7 @@ pub(super) struct Settings {
     pub(super) first_address: Ipv4Addr,
 }
 
-/// What the command line says about it.
+/// The settings that the command line gives.
 #[derive(Debug, Default)]
 pub(super) struct Wanted {
     pub(super) nodes: Option<u8>,
@@ -42,7 +42,7 @@ impl Settings {
     ///
     /// # Errors
     /// The folder cannot be used, or holds a cluster that differs from what is wanted.
-    pub(super) fn settle(directory: &Path, wanted: Wanted) -> Result<Self, DevError> {
+    pub(super) fn load_or_default(directory: &Path, wanted: Wanted) -> Result<Self, DevError> {
         let path = directory.join(FILE);
         if path.is_file() {
             let kept: Self =
@@ -156,7 +156,7 @@ mod tests {
     fn the_first_start_fixes_the_settings_and_later_ones_take_them_up() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("data");
-        let first = Settings::settle(
+        let first = Settings::load_or_default(
             &directory,
             Wanted {
                 nodes: Some(5),
@@ -164,27 +164,29 @@ mod tests {
             },
         )
         .unwrap();
-        assert_eq!((first.nodes, first.partitions), (5, 16));
+        assert_eq!((first.nodes, first.partitions), (5, 4));
         assert!(
             !directory.exists(),
             "a start that fails leaves nothing behind"
         );
         first.save(&directory).unwrap();
         assert_eq!(
-            Settings::settle(&directory, Wanted::default()).unwrap(),
+            Settings::load_or_default(&directory, Wanted::default()).unwrap(),
             first
         );
         let same = Wanted {
             nodes: Some(5),
-            partitions: Some(16),
+            partitions: Some(4),
             ..Wanted::default()
         };
-        assert_eq!(Settings::settle(&directory, same).unwrap(), first);
+        assert_eq!(Settings::load_or_default(&directory, same).unwrap(), first);
         let other = Wanted {
             nodes: Some(3),
             ..Wanted::default()
         };
-        let error = Settings::settle(&directory, other).unwrap_err().to_string();
+        let error = Settings::load_or_default(&directory, other)
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("--nodes 5") && error.contains("--fresh"),
             "{error}"
@@ -196,7 +198,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("data");
         wipe(&directory).unwrap();
-        let settings = Settings::settle(&directory, Wanted::default()).unwrap();
+        let settings = Settings::load_or_default(&directory, Wanted::default()).unwrap();
         settings.save(&directory).unwrap();
         fs::create_dir_all(directory.join("node-1/log")).unwrap();
         fs::write(directory.join("ca.pem"), "x").unwrap();

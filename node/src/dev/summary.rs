@@ -1,4 +1,4 @@
-//! What `roost dev` prints once the cluster serves.
+//! The summary that `roost dev` prints once the cluster serves.
 
 use std::fmt;
 use std::path::Path;
@@ -124,7 +124,7 @@ impl fmt::Display for Summary<'_> {
 
 /// The commands look for `./roost-data` by themselves.
 fn data_hint(directory: &Path) -> String {
-    let default = std::path::absolute(crate::cli::DEFAULT_DATA).ok();
+    let default = std::path::absolute(super::DEFAULT_DATA).ok();
     if default.as_deref() == Some(directory) {
         String::new()
     } else {

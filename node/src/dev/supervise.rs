@@ -1,4 +1,4 @@
-//! Keeps an eye on the nodes: who came up, who died, who came back by hand.
+//! Supervises the nodes' processes: their start, their end, and restarts by hand.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -35,7 +35,7 @@ pub(super) struct Supervisor {
     readiness: Readiness,
 }
 
-/// What happened to a node.
+/// A change of a node's process.
 #[derive(Debug)]
 enum Event {
     Ended { id: u8, how: String },
@@ -145,7 +145,7 @@ impl Supervisor {
                     let Some(node) = self.nodes.get(&id) else {
                         continue;
                     };
-                    self.events.spawn(stranger_end(node.clone(), pid));
+                    self.events.spawn(adopted_process_end(node.clone(), pid));
                 }
                 Err(error) => note!("watching a node failed: {error}\n"),
             }
@@ -159,7 +159,7 @@ impl Supervisor {
             if let Some(pid) = instance::running(&node.storage)
                 && self.pids.insert(id, pid) != Some(pid)
             {
-                self.events.spawn(stranger_end(node.clone(), pid));
+                self.events.spawn(adopted_process_end(node.clone(), pid));
             }
         }
         if self.pids.is_empty() {
@@ -223,7 +223,7 @@ async fn returned(readiness: Readiness, node: DevNode) -> Event {
 }
 
 /// Resolves when a process that is not our child no longer runs the node.
-async fn stranger_end(node: DevNode, pid: u32) -> Event {
+async fn adopted_process_end(node: DevNode, pid: u32) -> Event {
     let mut look = tokio::time::interval(LOOK_INTERVAL);
     loop {
         look.tick().await;

@@ -12,7 +12,7 @@ use super::{FileError, is_standard, read};
 /// standard input.
 ///
 /// # Errors
-/// The file cannot be read. What may be the secret itself is in no message.
+/// The file cannot be read. No message repeats a text that may be the secret.
 pub(crate) fn secret(given: &str) -> Result<Cow<'_, str>, FileError> {
     let plain = tidy(given);
     let named = match plain.strip_prefix('@') {

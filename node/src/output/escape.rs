@@ -39,7 +39,7 @@ pub(crate) fn lines(text: &str) -> Cow<'_, str> {
 /// It has no form in JSON.
 pub(crate) fn json(document: &impl Serialize) -> serde_json::Result<String> {
     let text = serde_json::to_string(document)?;
-    // Parts that are kept as somebody wrote them may have line breaks between their members.
+    // Raw JSON values may have line breaks between their members.
     Ok(escape_json(&text).replace(['\n', '\r', '\t'], " "))
 }
 

@@ -14,8 +14,8 @@ use time::OffsetDateTime;
 
 use super::issued::{Issued, ServerName};
 use super::key::{self, KeyKind};
-use super::node_name;
-use crate::files::{self, Access, FileError};
+use super::{PkiError, node_name};
+use crate::files::{self, Access};
 
 /// How long an authority is valid: as long as a cluster may live without new trust in every device.
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(20 * 365 * 24 * 60 * 60);
@@ -26,33 +26,12 @@ const CLOCK_SKEW: Duration = Duration::from_secs(24 * 60 * 60);
 const CERTIFICATE_FILE: &str = "ca.pem";
 const KEY_FILE: &str = "ca-key.pem";
 
-/// Why certificates could not be made or read.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum PkiError {
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error("cannot make the certificate: {0}")]
-    Unmakeable(#[from] rcgen::Error),
-    #[error("cannot make an RSA key: {0}")]
-    Rsa(String),
-    #[error("cannot use the key {}: {reason}", path.display())]
-    Key { path: PathBuf, reason: String },
-    #[error("cannot use the certificate {}: {reason}", path.display())]
-    Certificate { path: PathBuf, reason: String },
-    #[error("`{0}` cannot stand in a certificate")]
-    Name(String),
-    #[error("{} exists already; a new authority would make every certificate and device of the old one useless", .0.display())]
-    Exists(PathBuf),
-    #[error("there is no certificate authority in {}; `roost pki init --pki {}` makes one", .0.display(), .0.display())]
-    Missing(PathBuf),
-}
-
 /// Signs the certificates of one cluster.
 #[derive(Debug)]
 pub(crate) struct Authority {
     certificate: PathBuf,
     issuer: Issuer<'static, KeyPair>,
-    /// Of the certificates that it issues.
+    /// The kind of key in the certificates that it issues.
     keys: KeyKind,
 }
 
@@ -295,7 +274,7 @@ pub(crate) fn self_signed(
     })
 }
 
-/// What the key may do. Old clients want to see that an RSA key may encrypt, though none does any more.
+/// The key usages. Old clients want to see that an RSA key may encrypt, though none does any more.
 fn usages(key: &KeyPair) -> Vec<KeyUsagePurpose> {
     let mut usages = vec![KeyUsagePurpose::DigitalSignature];
     if key.algorithm() == &PKCS_RSA_SHA256 {

@@ -61,7 +61,7 @@ impl fmt::Debug for Issued {
     }
 }
 
-/// What a client may write to reach a server.
+/// A subject alternative name of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ServerName {
     Dns(String),

@@ -12,7 +12,7 @@ use rustls_pki_types::PrivateKeyDer;
 use super::PkiError;
 use crate::files;
 
-/// What kind of key a certificate has.
+/// The algorithm of a certificate's key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum KeyKind {
     /// ECDSA on P-256: small and quick, and known to all that is not very old.

@@ -1,4 +1,4 @@
-//! What an authority for devices has revoked, in a file beside its key.
+//! The certificates that an authority for devices has revoked, in a file beside its key.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +24,7 @@ pub(crate) struct Revoked {
 }
 
 impl Revoked {
-    /// What the authority in `folder` has revoked so far.
+    /// Reads the certificates that the authority in `folder` has revoked so far.
     ///
     /// # Errors
     /// The file is damaged.

@@ -1,11 +1,13 @@
-//! What the admin routes do, in terms of the cluster.
+//! Implements the admin routes with the cluster layer.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_cluster::{
-    BackupPart, BackupUnavailable, Clock as _, Cluster, JoinError, MetaRejection, RemovalError,
-    SystemClock, UpgradeError,
+    BackupPart, BackupUnavailable, Clock as _, Cluster, Hub, JoinError, MetaRejection,
+    RemovalError, SystemClock, UpgradeError,
 };
 use roost_http::{Admin, AdminError};
 use roost_model::{NodeId, PartitionId};
@@ -17,8 +19,11 @@ use tokio::task;
 use super::certificates::Certificates;
 
 /// The cluster behind `/admin/cluster`.
+#[derive(Clone)]
 pub(super) struct NodeAdmin {
     cluster: Cluster,
+    /// The hub whose partitions are listed, compared and backed up.
+    hub: Hub,
     certificates: Certificates,
     /// The HTTP threads have runtimes of their own; the cluster's work runs here.
     runtime: Handle,
@@ -28,6 +33,7 @@ impl NodeAdmin {
     /// Call on the cluster's runtime.
     pub(super) fn new(cluster: Cluster, certificates: Certificates) -> Self {
         Self {
+            hub: cluster.first_hub(),
             cluster,
             certificates,
             runtime: Handle::current(),
@@ -43,9 +49,9 @@ impl NodeAdmin {
     }
 
     async fn comparison(&self, partition: PartitionId) -> Result<Value, AdminError> {
-        let cluster = self.cluster.clone();
+        let hub = self.hub.clone();
         let compared = self
-            .run(async move { cluster.compare_replicas(partition).await })
+            .run(async move { hub.compare_replicas(partition).await })
             .await?;
         let unavailable = |error: String| AdminError::Unavailable(error);
         let comparison = compared.map_err(|error| unavailable(error.to_string()))?;
@@ -53,15 +59,24 @@ impl NodeAdmin {
     }
 
     async fn document(&self) -> Result<Value, AdminError> {
-        let cluster = self.cluster.clone();
-        let mut status = self.run(async move { cluster.survey().await }).await?;
-        let ending = self.certificates.ending(SystemClock.now());
-        status.notes.extend(ending.iter().map(ToString::to_string));
+        let hub = self.hub.clone();
+        let mut status = self.run(async move { hub.survey().await }).await?;
+        let expiring = self.certificates.expiring(SystemClock.now());
+        status
+            .notes
+            .extend(expiring.iter().map(ToString::to_string));
         serde_json::to_value(status).map_err(|error| AdminError::Unavailable(error.to_string()))
     }
 }
 
 impl Admin for NodeAdmin {
+    fn for_hub(&self, hub: Hub) -> Option<Arc<dyn Admin>> {
+        Some(Arc::new(Self {
+            hub,
+            ..self.clone()
+        }))
+    }
+
     fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
         self.document().boxed()
     }
@@ -72,8 +87,8 @@ impl Admin for NodeAdmin {
 
     fn backup(&self, part: BackupPart) -> BoxFuture<'_, Result<mpsc::Receiver<Bytes>, AdminError>> {
         async move {
-            let cluster = self.cluster.clone();
-            let pieces = self.run(async move { cluster.backup(part).await }).await?;
+            let hub = self.hub.clone();
+            let pieces = self.run(async move { hub.backup(part).await }).await?;
             pieces.map_err(|error| match error {
                 BackupUnavailable::NoLeader(_) => AdminError::Unavailable(error.to_string()),
                 BackupUnavailable::OldRelease(_) => AdminError::Conflict(error.to_string()),

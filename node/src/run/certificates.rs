@@ -1,15 +1,19 @@
-//! Keeps what the listeners present in step with its files, and tells in time which certificates run out.
+//! Reloads the server certificate when its files change, and warns of certificates that run out.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use roost_cluster::{Clock as _, Cluster, FIRST_UNIT, SystemClock};
+use roost_cluster::{Clock as _, Cluster, MetaState, SystemClock};
 use roost_edge::ServerTls;
 use roost_model::Timestamp;
+use roost_model::x509::{CertificateFacts, certificates_from};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// How often the files are looked at. Whoever cannot wait sends SIGHUP.
+use super::metrics;
+
+/// How often the files are checked for changes. SIGHUP reloads them at once.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -27,20 +31,22 @@ pub(super) struct Certificates {
 
 /// A certificate that runs out soon, or has done so.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Ending {
-    whose: Whose,
+pub(super) struct Expiry {
+    holder: Holder,
     not_after: Timestamp,
     /// Whole days; none when it is over.
     days_left: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Whose {
+enum Holder {
     /// A node's, for links to other nodes.
     Node { id: u64, is_own: bool },
-    /// What clients see; with its subject.
+    /// The node's server certificate, by its subject.
     Server(String),
-    /// An authority of devices, by name.
+    /// A hub's own server certificate, by the hub's name.
+    Hub(String),
+    /// An authority of devices, by its name and, among several hubs, its hub's.
     Authority(String),
 }
 
@@ -51,23 +57,21 @@ impl Certificates {
         Self { cluster, server }
     }
 
-    /// Those that have run out or will within 30 days, of all nodes as far as they are known here.
-    pub(super) fn ending(&self, now: Timestamp) -> Vec<Ending> {
+    /// The certificates that have run out or will within 30 days, of all nodes as far as they are known here.
+    pub(super) fn expiring(&self, now: Timestamp) -> Vec<Expiry> {
         let me = self.cluster.me();
         let nodes = self.cluster.certificates().into_iter();
         let nodes = nodes.map(|(node, end)| {
             let (id, is_own) = (node.get(), node == me);
-            (Whose::Node { id, is_own }, end)
+            (Holder::Node { id, is_own }, end)
         });
         let server = self.server.ends().into_iter();
-        let server = server.map(|(subject, end)| (Whose::Server(subject), end));
+        let server = server.map(|(subject, end)| (Holder::Server(subject), end));
         let meta = self.cluster.meta().borrow().clone();
-        let hub = meta.units.get(&FIRST_UNIT);
-        let authorities = hub.into_iter().flat_map(|hub| &hub.settings.authorities);
-        let authorities = authorities
-            .map(|(name, known)| (Whose::Authority(name.clone()), known.facts.not_after));
-        let all = nodes.chain(server).chain(authorities);
-        all.filter_map(|(whose, end)| Ending::of(whose, end, now))
+        let hubs = hub_certificate_ends(&meta).into_iter();
+        let hubs = hubs.map(|(hub, end)| (Holder::Hub(hub), end));
+        let all = nodes.chain(server).chain(hubs).chain(authority_ends(&meta));
+        all.filter_map(|(holder, end)| Expiry::of(holder, end, now))
             .collect()
     }
 
@@ -112,28 +116,72 @@ impl Certificates {
 
     /// Writes a line for each certificate that runs out. Other nodes tell of their own.
     fn warn(&self) {
-        for ending in self.ending(SystemClock.now()) {
-            if matches!(ending.whose, Whose::Node { is_own: false, .. }) {
+        for expiry in self.expiring(SystemClock.now()) {
+            if matches!(expiry.holder, Holder::Node { is_own: false, .. }) {
                 continue;
             }
-            let not_after = ending.not_after;
-            match ending.is_urgent() {
-                true => tracing::error!(%not_after, "{ending}"),
-                false => tracing::warn!(%not_after, "{ending}"),
+            let not_after = expiry.not_after;
+            match expiry.is_urgent() {
+                true => tracing::error!(%not_after, "{expiry}"),
+                false => tracing::warn!(%not_after, "{expiry}"),
             }
         }
     }
 }
 
-// === impl Ending ===
+/// Keeps the gauges of the hubs' own certificates in step with the meta state.
+pub(super) async fn measure_hub_certificates(cluster: Cluster) {
+    let mut meta = cluster.meta();
+    meta.mark_changed();
+    let mut before = BTreeMap::<String, _>::new();
+    while meta.changed().await.is_ok() {
+        let now = hub_certificate_ends(&meta.borrow_and_update());
+        for hub in before.keys().chain(now.keys()) {
+            metrics::hub_certificate(hub, now.get(hub).copied());
+        }
+        before = now;
+    }
+}
 
-impl Ending {
-    /// None when there is time.
-    fn of(whose: Whose, not_after: Timestamp, now: Timestamp) -> Option<Ending> {
+/// When the hubs' own certificates run out, by the hubs' names.
+fn hub_certificate_ends(meta: &MetaState) -> BTreeMap<String, Timestamp> {
+    let ends = meta.certificates.iter().filter_map(|(id, own)| {
+        let hub = &meta.units.get(id)?.settings.configuration.name;
+        let chain = certificates_from(own.chain_pem.as_bytes()).ok()?;
+        let facts = chain
+            .iter()
+            .filter_map(|der| CertificateFacts::read(der).ok());
+        // An intermediate authority may run out before the hub's certificate.
+        Some((hub.to_string(), facts.map(|facts| facts.not_after).min()?))
+    });
+    ends.collect()
+}
+
+/// When the authorities of all hubs' devices run out.
+fn authority_ends(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
+    let mut ends = Vec::new();
+    for unit in meta.units.values() {
+        let hub = &unit.settings.configuration.name;
+        for (name, authority) in &unit.settings.authorities {
+            let name = match meta.units.len() {
+                1 => name.clone(),
+                _ => format!("{name} of hub {hub}"),
+            };
+            ends.push((Holder::Authority(name), authority.facts.not_after));
+        }
+    }
+    ends
+}
+
+// === impl Expiry ===
+
+impl Expiry {
+    /// `None` if the certificate has 30 days or more left.
+    fn of(holder: Holder, not_after: Timestamp, now: Timestamp) -> Option<Expiry> {
         let left = not_after.since(now);
         let days_left = (now <= not_after).then_some(left.as_secs() / DAY.as_secs());
-        (left < SOON).then_some(Ending {
-            whose,
+        (left < SOON).then_some(Expiry {
+            holder,
             not_after,
             days_left,
         })
@@ -145,12 +193,13 @@ impl Ending {
     }
 }
 
-impl fmt::Display for Ending {
+impl fmt::Display for Expiry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.whose {
-            Whose::Node { id, .. } => write!(f, "the certificate of node {id}")?,
-            Whose::Server(subject) => write!(f, "the server's certificate ({subject})")?,
-            Whose::Authority(name) => write!(f, "the devices' authority {name}")?,
+        match &self.holder {
+            Holder::Node { id, .. } => write!(f, "the certificate of node {id}")?,
+            Holder::Server(subject) => write!(f, "the server's certificate ({subject})")?,
+            Holder::Hub(name) => write!(f, "the certificate of hub {name}")?,
+            Holder::Authority(name) => write!(f, "the devices' authority {name}")?,
         }
         match self.days_left {
             None => write!(f, " has run out")?,
@@ -158,13 +207,14 @@ impl fmt::Display for Ending {
             Some(1) => write!(f, " runs out in 1 day")?,
             Some(days) => write!(f, " runs out in {days} days")?,
         }
-        match &self.whose {
-            Whose::Node { id, .. } => write!(
+        match &self.holder {
+            Holder::Node { id, .. } => write!(
                 f,
                 ": `roost pki issue node --id {id}` makes a new one, which counts after a restart"
             ),
-            Whose::Server(_) => write!(f, ": `roost pki issue server` makes a new one"),
-            Whose::Authority(_) => write!(
+            Holder::Server(_) => write!(f, ": `roost pki issue server` makes a new one"),
+            Holder::Hub(_) => write!(f, ": `roost hub certificate set` takes a new one"),
+            Holder::Authority(_) => write!(
                 f,
                 ", and with it all certificates below it: `roost ca add` takes a new one"
             ),
@@ -176,33 +226,33 @@ impl fmt::Display for Ending {
 mod tests {
     use super::*;
 
-    fn told(days: u32) -> Option<Ending> {
+    fn expiry_in(days: u32) -> Option<Expiry> {
         let now = Timestamp::parse_iso("2026-01-01T00:00:00Z").unwrap();
         let end = now.saturating_add(DAY * days);
-        Ending::of(Whose::Authority("factory".to_owned()), end, now)
+        Expiry::of(Holder::Authority("factory".to_owned()), end, now)
     }
 
     #[test]
     fn a_certificate_is_spoken_of_in_its_last_month_and_urgent_in_its_last_week() {
-        assert_eq!(told(30), None);
-        let month = told(29).unwrap();
+        assert_eq!(expiry_in(30), None);
+        let month = expiry_in(29).unwrap();
         assert!(
             month
                 .to_string()
                 .starts_with("the devices' authority factory runs out in 29 days")
         );
         assert!(!month.is_urgent());
-        assert!(told(6).unwrap().is_urgent());
+        assert!(expiry_in(6).unwrap().is_urgent());
     }
 
     #[test]
     fn one_that_is_over_says_so() {
         let now = Timestamp::parse_iso("2026-01-01T00:00:00Z").unwrap();
-        let whose = Whose::Node {
+        let holder = Holder::Node {
             id: 3,
             is_own: true,
         };
-        let over = Ending::of(whose, now.saturating_sub(DAY), now).unwrap();
+        let over = Expiry::of(holder, now.saturating_sub(DAY), now).unwrap();
         assert!(over.is_urgent());
         let text = over.to_string();
         assert!(

@@ -5,12 +5,12 @@ use roost_model::HubConfiguration;
 
 use crate::settings;
 
-/// Once this node knows the hub of today, writes a line if its file says something else.
-pub(super) fn compare(cluster: &Cluster, file: HubConfiguration) {
+/// Logs the settings in which the file differs from the first hub, once the meta state has caught up.
+pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration) {
     let (me, start) = (cluster.me(), cluster.incarnation());
     let mut meta = cluster.meta();
     tokio::spawn(async move {
-        // Whoever knows of its own start knows all that was before.
+        // A meta state that holds this node's start holds all earlier changes too.
         let known = meta.wait_for(|meta| {
             let node = meta.nodes.get(&me);
             node.is_some_and(|node| node.start.incarnation == start)
@@ -19,9 +19,9 @@ pub(super) fn compare(cluster: &Cluster, file: HubConfiguration) {
         let Some(hub) = meta.units.get(&FIRST_UNIT) else {
             return;
         };
-        let unheeded = settings::unheeded(&file, &hub.settings.configuration);
-        if !unheeded.is_empty() {
-            let settings = unheeded.join(", ");
+        let ignored = settings::ignored(&file, &hub.settings.configuration);
+        if !ignored.is_empty() {
+            let settings = ignored.join(", ");
             tracing::warn!(
                 settings,
                 "the configuration file says something else about the hub, whose own settings count; \

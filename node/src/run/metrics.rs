@@ -1,10 +1,12 @@
 //! The node's own numbers, and the descriptions of all layers'.
 
 use metrics::{Unit, describe_gauge, gauge};
+use roost_model::Timestamp;
 
 const BUILD: &str = "roost_build_info";
 const RESIDENT: &str = "process_resident_memory_bytes";
 const OPEN_FILES: &str = "process_open_fds";
+const HUB_CERTIFICATE: &str = "roost_hub_certificate_not_after_seconds";
 const READY: &str = "roost_node_ready";
 
 /// Tells the recorder what every name means.
@@ -33,12 +35,23 @@ pub(super) fn describe() {
         READY,
         "1 while the node serves, 0 while it should get no traffic"
     );
+    describe_gauge!(
+        HUB_CERTIFICATE,
+        Unit::Seconds,
+        "when a hub's own certificate runs out, since 1970; 0 once it is removed"
+    );
     gauge!(BUILD, "version" => env!("CARGO_PKG_VERSION")).set(1.0);
 }
 
 /// Notes whether the node serves.
 pub(super) fn ready(ready: bool) {
     gauge!(READY).set(if ready { 1.0 } else { 0.0 });
+}
+
+/// Notes when a hub's own certificate runs out, or that it has none any more.
+pub(super) fn hub_certificate(hub: &str, not_after: Option<Timestamp>) {
+    let seconds = not_after.map_or(0, Timestamp::as_secs);
+    gauge!(HUB_CERTIFICATE, "hub" => hub.to_owned()).set(seconds as f64);
 }
 
 /// Looks at the process; called when the metrics are asked for.

@@ -8,14 +8,16 @@ use std::time::Duration;
 use metrics_exporter_prometheus::PrometheusHandle;
 use roost_cluster::Cluster;
 use roost_http::{HttpConfig, Probes, serve_probes};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::deleted_hubs::HubLabels;
 use super::metrics;
 
 /// How often readiness is looked at for the log, and the histograms are compacted.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// What the probes look at. Clones share it.
+/// The state that the probes report. Clones share it.
 #[derive(Clone)]
 pub(super) struct State {
     shared: Arc<Shared>,
@@ -24,6 +26,7 @@ pub(super) struct State {
 struct Shared {
     recorder: PrometheusHandle,
     cluster: OnceLock<Cluster>,
+    hub_labels: OnceLock<watch::Receiver<HubLabels>>,
     stopping: AtomicBool,
 }
 
@@ -34,6 +37,7 @@ impl State {
             shared: Arc::new(Shared {
                 recorder,
                 cluster: OnceLock::new(),
+                hub_labels: OnceLock::new(),
                 stopping,
             }),
         }
@@ -42,10 +46,11 @@ impl State {
     /// The cluster layer runs; readiness is what it says.
     pub(super) fn started(&self, cluster: Cluster) {
         // There is one cluster per node and one call.
+        let _ = self.shared.hub_labels.set(HubLabels::follow(&cluster));
         let _ = self.shared.cluster.set(cluster);
     }
 
-    /// No more traffic, please.
+    /// Marks the node as not ready, for good.
     pub(super) fn stopping(&self) {
         self.shared.stopping.store(true, Ordering::Relaxed);
         metrics::ready(false);
@@ -70,7 +75,11 @@ impl State {
 
     fn render(&self) -> String {
         metrics::observe_process();
-        self.shared.recorder.render()
+        let text = self.shared.recorder.render();
+        match self.shared.hub_labels.get() {
+            Some(labels) => labels.borrow().without_deleted(&text),
+            None => text,
+        }
     }
 
     /// Writes a line whenever readiness changes, for as long as it is polled.

@@ -28,7 +28,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// For a whole request and its answer; streams have none.
+/// The timeout of a whole request and its answer; streams have none.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Everything but the unreserved characters of RFC 3986.
@@ -45,7 +45,7 @@ pub(crate) struct ServiceClient {
     hosts: Arc<Hosts>,
     identity: ConnectionString,
     policy: String,
-    /// The file of whom to trust.
+    /// The file of trusted certificates.
     ca: Option<Arc<Path>>,
 }
 
@@ -70,7 +70,7 @@ impl Hosts {
         &self.all[self.used.load(Ordering::Relaxed) % self.all.len()]
     }
 
-    /// Goes on from one that does not answer, unless somebody else has.
+    /// Switches from a failed host to the next, unless another request has done so.
     fn pass_over(&self, failed: &str) {
         if self.used() == failed {
             self.used.fetch_add(1, Ordering::Relaxed);
@@ -134,9 +134,10 @@ impl ServiceClient {
     pub(crate) async fn get_within(
         &self,
         path: &[&str],
+        query: &[(&str, &str)],
         limit: Duration,
     ) -> Result<Answer, ServiceError> {
-        self.send(self.request(Method::GET, path, &[]).timeout(limit))
+        self.send(self.request(Method::GET, path, query).timeout(limit))
             .await
     }
 
@@ -303,7 +304,7 @@ impl ServiceClient {
         let mut others = self.hosts.all.len() - 1;
         loop {
             let host = host_of(request.url());
-            // What is streamed cannot be sent again.
+            // A streamed body cannot be sent again.
             let again = request.try_clone().filter(|_| others > 0);
             match (self.http.execute(request).await, again) {
                 (Err(error), Some(again)) if error.is_connect() => {

@@ -15,7 +15,7 @@ pub(crate) struct Device {
     pub(crate) document: Value,
 }
 
-/// Which of an identity's two keys.
+/// One of an identity's two keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum KeyKind {
     Primary,

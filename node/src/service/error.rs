@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use reqwest::StatusCode;
 use reqwest::header::{DATE, HeaderMap};
-use roost_model::{InvalidConnectionString, InvalidHubName};
+use roost_model::{ErrorCode, HubName, InvalidConnectionString, InvalidHubName};
 use serde::Deserialize;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
@@ -14,6 +14,7 @@ use super::failure::{self, Failure, Proxy};
 use crate::clock;
 use crate::files::FileError;
 use crate::output::one_line;
+use crate::owner_socket::NoSuchKey;
 
 /// A clock that is less slow than this does no harm.
 const SLOW: Duration = Duration::from_secs(300);
@@ -28,6 +29,16 @@ pub(crate) enum ServiceError {
     NoTarget(PathBuf),
     #[error("{0}")]
     Manifest(String),
+    #[error("no node of the development cluster in {} answers; start it with `roost dev`", .0.display())]
+    NoNodeRuns(PathBuf),
+    #[error(transparent)]
+    NoSuchKey(#[from] NoSuchKey),
+    #[error(
+        "--hub names {hub}, but the connection string is for {host}: give one of {hub}, or leave --hub out"
+    )]
+    OtherHub { hub: HubName, host: HubName },
+    #[error("this command is about the whole cluster and takes no --hub")]
+    WholeCluster,
     #[error("the connection string is not valid")]
     ConnectionString(#[from] InvalidConnectionString),
     #[error("--via")]
@@ -112,6 +123,10 @@ impl Refusal {
         }
     }
 
+    fn is(&self, code: ErrorCode) -> bool {
+        self.code.as_deref() == Some(code.name())
+    }
+
     /// With the headers of the answer, which tell the hub's time.
     pub(super) fn with_headers(mut self, headers: &HeaderMap) -> Self {
         let date = headers.get(DATE).and_then(|date| date.to_str().ok());
@@ -141,6 +156,11 @@ impl std::fmt::Display for Refusal {
             write!(f, ": {}", one_line(&self.text))?;
         }
         match (status, self.slow) {
+            (401, _) if self.is(ErrorCode::IotHubNotFound) => {
+                f.write_str("; check the connection string's HostName")
+            }
+            // These refusals name their remedy.
+            (401, None) if self.text.contains("cluster key") => Ok(()),
             (401, Some(slow)) => write!(
                 f,
                 "; this machine's clock is {} behind the hub's: set it right",
@@ -156,7 +176,7 @@ impl std::fmt::Display for Refusal {
 }
 
 impl ServiceError {
-    /// Sorts a failed request into what the user can do about it; `ca` is the file of whom to trust.
+    /// Sorts a failed request into what the user can do about it; `ca` is the file of trusted certificates.
     pub(super) fn transport(address: &str, ca: Option<&Path>, error: &reqwest::Error) -> Self {
         let address = address.to_owned();
         let reason = failure::root_cause(error);
@@ -208,6 +228,11 @@ impl ServiceError {
             }
             _ => false,
         }
+    }
+
+    /// Whether the key is valid but lacks the rights, which waiting does not change.
+    pub(crate) fn lacks_rights(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.is(ErrorCode::IotHubUnauthorizedAccess))
     }
 
     /// Whether the hub says that the identity exists already.

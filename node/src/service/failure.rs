@@ -11,7 +11,7 @@ use rustls_pki_types::UnixTime;
 /// Variables that name a proxy for HTTPS, in the order in which they count.
 const PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"];
 
-/// What went wrong below HTTP. Follows the address in a message.
+/// A failure below HTTP. Its text follows the address in a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Failure {
     #[error(

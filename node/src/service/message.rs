@@ -23,7 +23,7 @@ pub(crate) struct Draft {
     pub(crate) ack: Option<String>,
 }
 
-/// What the hub says about a message that it took.
+/// The hub's receipt for an enqueued message.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Enqueued {
@@ -32,7 +32,7 @@ pub(crate) struct Enqueued {
     pub(crate) waiting: u32,
 }
 
-/// What is left of a purge.
+/// The result of a purge.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Purged {

@@ -1,16 +1,16 @@
-//! Which hub a command talks to, as whom, and whom it trusts.
+//! The target of a command: hosts, connection string and trusted certificates.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use roost_model::text::tidy;
-use roost_model::{ConnectionString, ConnectionSubject};
+use roost_model::{ConnectionString, ConnectionSubject, HubName};
 
 use super::ServiceError;
-use crate::cli::DEFAULT_DATA;
-use crate::dev::Manifest;
+use crate::dev::{DEFAULT_DATA, Manifest};
 use crate::files;
+use crate::owner_socket::KeyRequest;
 
 /// Options of every command that talks to a hub.
 #[derive(Debug, Clone, Args)]
@@ -34,6 +34,10 @@ pub(crate) struct TargetArgs {
     #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA, value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) data: PathBuf,
 
+    /// One of several hubs: of a development cluster, or in `cluster status` and `cluster verify`
+    #[arg(long, value_name = "NAME")]
+    pub(crate) hub: Option<HubName>,
+
     /// Talk to this node instead of the connection string's host
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(crate) via: Option<String>,
@@ -47,6 +51,16 @@ pub(crate) struct Target {
     /// Where it can be reached, as `host[:port]`: at the first one that answers. The nodes of a development
     /// cluster, unless one was chosen.
     pub(crate) hosts: Vec<String>,
+    /// Whether it belongs to the cluster of `roost dev`.
+    pub(crate) is_development: bool,
+}
+
+/// The subject of a command, which decides on the key that is taken from a development cluster.
+#[derive(Debug, Clone, Copy)]
+enum Scope<'a> {
+    /// The hub of this name, or the first one.
+    Hub(Option<&'a HubName>),
+    Cluster,
 }
 
 impl TargetArgs {
@@ -55,6 +69,29 @@ impl TargetArgs {
     /// # Errors
     /// No connection string is given or found, or it is malformed.
     pub(crate) fn resolve(&self) -> Result<Target, ServiceError> {
+        let target = self.resolve_in(Scope::Hub(self.hub.as_ref()))?;
+        let host = &target.connection_string.host;
+        match &self.hub {
+            Some(hub) if hub != host => Err(ServiceError::OtherHub {
+                hub: hub.clone(),
+                host: host.clone(),
+            }),
+            _ => Ok(target),
+        }
+    }
+
+    /// Finds the cluster, for a command that needs the cluster key once there is one.
+    ///
+    /// # Errors
+    /// As for [`TargetArgs::resolve`]; `--hub` is given, and the command has not taken it out.
+    pub(crate) fn resolve_cluster(&self) -> Result<Target, ServiceError> {
+        match self.hub {
+            Some(_) => Err(ServiceError::WholeCluster),
+            None => self.resolve_in(Scope::Cluster),
+        }
+    }
+
+    fn resolve_in(&self, scope: Scope<'_>) -> Result<Target, ServiceError> {
         let given = self
             .connection_string
             .as_deref()
@@ -68,21 +105,17 @@ impl TargetArgs {
             (Err(_), Some(_)) => None,
             (Err(problem), None) => return Err(ServiceError::Manifest(problem)),
         };
-        let text = match (given, &manifest) {
-            (Some(text), _) => text,
-            (None, Some(manifest)) => &manifest.connection_strings.iothubowner,
+        let connection_string = match (given, &manifest) {
+            (Some(text), _) => ConnectionString::parse(text)?,
+            (None, Some(manifest)) => development_key(manifest, &data, scope)?,
             (None, None) => return Err(ServiceError::NoTarget(data.join("dev.json"))),
         };
-        let connection_string = ConnectionString::parse(text)?;
         let host = connection_string.host.as_str().to_owned();
         let manifest = manifest.filter(|manifest| {
-            manifest.hostname.eq_ignore_ascii_case(&host)
-                || manifest
-                    .nodes
-                    .iter()
-                    .any(|node| node.address.to_string() == host)
+            given.is_none() || is_development(manifest, &data, &connection_string)
         });
         Ok(Target {
+            is_development: manifest.is_some(),
             ca: self
                 .ca
                 .as_deref()
@@ -90,12 +123,53 @@ impl TargetArgs {
                 .or_else(|| Some(manifest.as_ref()?.ca.clone())),
             hosts: match (&self.via, manifest) {
                 (Some(via), _) => vec![host_in(via).to_owned()],
-                (None, Some(manifest)) => hosts_of(&manifest, host),
+                (None, Some(manifest)) => hosts_of(&manifest, &host),
                 (None, None) => vec![host],
             },
             connection_string,
         })
     }
+}
+
+/// The connection string with which a development cluster is used when none is given.
+fn development_key(
+    manifest: &Manifest,
+    data: &Path,
+    scope: Scope<'_>,
+) -> Result<ConnectionString, ServiceError> {
+    let first_owner = || Ok(manifest.connection_strings.iothubowner.parse()?);
+    match scope {
+        Scope::Hub(None) => first_owner(),
+        Scope::Hub(hub) => {
+            let request = KeyRequest {
+                hub: hub.cloned(),
+                policy: None,
+            };
+            let answer = manifest.request_key(data, &request);
+            Ok(answer.ok_or_else(|| ServiceError::NoNodeRuns(data.to_owned()))??)
+        }
+        Scope::Cluster => match manifest.request_key(data, &KeyRequest::cluster_key()) {
+            Some(Ok(key)) => Ok(key),
+            Some(Err(_)) | None => first_owner(),
+        },
+    }
+}
+
+/// Whether a connection string is the development cluster's. A hub's name does not prove that, because a real hub
+/// may have the same: the key must match too.
+fn is_development(manifest: &Manifest, data: &Path, given: &ConnectionString) -> bool {
+    let mut addresses = manifest.nodes.iter().map(|node| node.address.to_string());
+    if addresses.any(|address| address == given.host.as_str()) {
+        return true;
+    }
+    let ConnectionSubject::Policy(policy) = &given.subject else {
+        return false;
+    };
+    let request = KeyRequest {
+        hub: Some(given.host.clone()),
+        policy: Some(policy.clone()),
+    };
+    matches!(manifest.request_key(data, &request), Some(Ok(own)) if own == *given)
 }
 
 /// A path without quotes that some programs leave around values in the environment, unless there is one with them.
@@ -116,10 +190,17 @@ fn host_in(text: &str) -> &str {
 }
 
 /// The nodes of a development cluster, the one that was named first.
-fn hosts_of(manifest: &Manifest, named: String) -> Vec<String> {
-    let nodes = manifest.nodes.iter().map(|node| node.address.to_string());
-    let others: Vec<String> = nodes.filter(|node| *node != named).collect();
-    std::iter::once(named).chain(others).collect()
+fn hosts_of(manifest: &Manifest, named: &str) -> Vec<String> {
+    let mut hosts: Vec<String> = manifest
+        .nodes
+        .iter()
+        .map(|node| node.address.to_string())
+        .collect();
+    hosts.sort_by_key(|host| host != named);
+    if hosts.is_empty() {
+        hosts.push(named.to_owned());
+    }
+    hosts
 }
 
 impl Target {
@@ -150,6 +231,7 @@ mod tests {
             connection_string: None,
             ca: None,
             data: data.to_owned(),
+            hub: None,
             via: None,
         }
     }
@@ -195,6 +277,21 @@ mod tests {
             assert_eq!(target.hosts, ["127.0.0.1:8443"]);
             assert!(target.ca().is_some());
         }
+    }
+
+    #[test]
+    fn a_named_hub_is_never_replaced_by_another() {
+        let folder = tempfile::tempdir().unwrap();
+        write_manifest(folder.path());
+        let mut args = arguments(folder.path());
+        args.hub = Some("b.local".parse().unwrap());
+        assert!(matches!(args.resolve(), Err(ServiceError::NoNodeRuns(_))));
+        args.connection_string = Some(OWNER.to_owned());
+        assert!(matches!(args.resolve(), Err(ServiceError::OtherHub { .. })));
+        assert!(matches!(
+            args.resolve_cluster(),
+            Err(ServiceError::WholeCluster)
+        ));
     }
 
     #[test]

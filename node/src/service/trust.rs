@@ -1,4 +1,4 @@
-//! TLS for commands that are told whom to trust.
+//! TLS that trusts the certificates in `--ca`.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a simulated thermostat says.
+//! The telemetry of a simulated thermostat.
 
 use roost_model::DeviceId;
 

@@ -1,4 +1,4 @@
-//! What happened, counted while it happens.
+//! The counters and latencies of a simulation.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -26,7 +26,7 @@ impl Bar {
         }
     }
 
-    /// For reading a file, or a pipe.
+    /// A progress bar for reading a file, or a pipe.
     pub(crate) fn of_file(path: &Path) -> Self {
         let file = path.metadata().ok().filter(Metadata::is_file);
         Self::bytes(file.map(|file| file.len()))

@@ -28,7 +28,7 @@ struct Cause {
     count: u64,
     /// The first ones.
     lines: Vec<u64>,
-    /// What the first one said.
+    /// The message of the first failure.
     told: String,
 }
 

@@ -1,6 +1,5 @@
 //! From the hub into a file.
 
-use std::fs;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::bar::Bar;
-use crate::files::{self, Access, FileError, Target};
+use crate::files::{self, FileError, PartFile, Target};
 use crate::output::JsonLines;
 use crate::service::{ServiceClient, ServiceError};
 
@@ -25,12 +24,12 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// The header that names what the policy may not see.
 const LEFT_OUT: &str = "roost-left-out";
 
-/// What was written.
+/// The result of an export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Exported {
     /// Devices and modules.
     pub(crate) lines: u64,
-    /// What the hub keeps back from the connection string's policy, such as `twins`.
+    /// The data that the hub keeps back from the connection string's policy, such as `twins`.
     pub(crate) left_out: Option<String>,
 }
 
@@ -62,34 +61,11 @@ pub(crate) async fn export(
             return attempts(client, file, open, exclude_keys).await;
         }
     };
-    let part = files::beside(&target, ".part");
-    let open = || -> io::Result<Out> {
-        let part = files::create(&part, Access::Owner)?;
-        Ok(Box::new(Synced(part)))
-    };
-    let exported = attempts(client, file, open, exclude_keys).await;
-    let exported = exported.and_then(|exported| {
-        files::rename_durably(&part, &target).map_err(cannot)?;
-        Ok(exported)
-    });
-    if exported.is_err() {
-        // There may be keys in it. It may not have come so far that there is one.
-        let _ = fs::remove_file(&part);
-    }
-    exported
-}
-
-/// A file that is on disk once it is flushed.
-struct Synced(fs::File);
-
-impl Write for Synced {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.sync_all()
-    }
+    let part = PartFile::of(target);
+    let open = || -> io::Result<Out> { Ok(Box::new(part.create()?)) };
+    let exported = attempts(client, file, open, exclude_keys).await?;
+    part.commit().map_err(cannot)?;
+    Ok(exported)
 }
 
 type Out = Box<dyn Write + Send>;

@@ -45,7 +45,7 @@ struct Waiting {
     entries: VecDeque<Entry>,
     bytes: usize,
     end: Option<End>,
-    /// Of the file: where to go on when everything that was read is done.
+    /// The position in the file at which to resume when everything that was read is done.
     next_line: u64,
 }
 
@@ -88,7 +88,7 @@ impl Feed {
                 }
             }
             let piece = self.source.lock().await.next().await;
-            self.waiting().take(piece);
+            self.waiting().push_piece(piece);
         }
     }
 
@@ -127,7 +127,7 @@ impl Feed {
             // An earlier request may have read on while it was given up.
             if self.waiting().chunk(next).is_none() {
                 let piece = timeout(IDLE, source.next()).await.ok()?;
-                self.waiting().take(piece);
+                self.waiting().push_piece(piece);
             }
         }
     }
@@ -181,7 +181,7 @@ impl Feed {
 }
 
 impl Waiting {
-    fn take(&mut self, piece: Piece) {
+    fn push_piece(&mut self, piece: Piece) {
         match piece {
             Piece::End(end) => self.end = Some(end),
             Piece::Items(items) => {
@@ -197,7 +197,7 @@ impl Waiting {
         let from = usize::try_from(next.saturating_sub(self.first)).ok()?;
         let (mut text, mut number) = (Vec::new(), next.max(self.first));
         for entry in self.entries.range(from.min(self.entries.len())..) {
-            // What is no document is an empty line, which the hub passes over.
+            // A piece that is no document becomes an empty line, which the hub passes over.
             if let Ok(document) = &entry.item.document {
                 text.extend_from_slice(document.as_bytes());
             }

@@ -38,12 +38,12 @@ pub(crate) struct Import {
     imported: Imported,
 }
 
-/// What it came to.
+/// The result of an import.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Imported {
     /// Devices and modules that were looked at.
     pub(crate) all: u64,
-    /// Of those, the ones that failed, and are in the file of errors.
+    /// The lines that failed and are in the file of errors.
     pub(crate) failed: u64,
     /// Further ones that failed.
     pub(crate) unlisted: u64,
@@ -82,7 +82,7 @@ impl Import {
         )
     }
 
-    /// Of lines that this program has made from `file`.
+    /// An import of lines that this program has made from `file`.
     ///
     /// # Errors
     /// The errors of an earlier import are in the way.
@@ -191,7 +191,7 @@ impl Import {
                 Ok(Some(Ok(chunk))) => {
                     let reports = parser.push(&chunk);
                     for report in reports.context("the hub's report cannot be understood")? {
-                        if let Some(end) = self.take(report)? {
+                        if let Some(end) = self.apply_report(report)? {
                             return Ok(end);
                         }
                     }
@@ -206,7 +206,7 @@ impl Import {
         }
     }
 
-    fn take(&mut self, report: Report) -> anyhow::Result<Option<End>> {
+    fn apply_report(&mut self, report: Report) -> anyhow::Result<Option<End>> {
         match report {
             Report::Progress { line } => self.done(line)?,
             Report::Error { line, rest } => self.feed.failed(line, rest),

@@ -24,7 +24,7 @@ impl std::fmt::Debug for Journal {
 }
 
 impl Journal {
-    /// For an import from its `first` line on. One that goes on keeps the errors of the lines before.
+    /// The journal of an import from line `first` on. A resumed one keeps the errors of the lines before.
     ///
     /// # Errors
     /// The errors of an earlier import cannot be removed.

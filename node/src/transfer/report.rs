@@ -1,4 +1,4 @@
-//! What the hub tells while it imports.
+//! The progress reports that the hub sends while it imports.
 
 use serde::Deserialize;
 use serde_json::Value;

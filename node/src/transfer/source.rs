@@ -23,7 +23,7 @@ pub(super) struct Item {
     pub(super) document: Result<String, InvalidDocument>,
 }
 
-/// What is known when everything has been read.
+/// The facts that are known once everything has been read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct End {
     /// Why the rest cannot be read.
@@ -128,7 +128,7 @@ impl Reader {
             one_a_line: self.documents.one_a_line(),
             passed_over: self.documents.passed_over().to_vec(),
         };
-        // Nobody listens any more when the import has failed.
+        // The receiver is gone when the import has failed.
         let _ = self.send.blocking_send(Piece::End(end));
     }
 
@@ -148,7 +148,7 @@ impl Reader {
             self.read.fetch_add(read as u64, Ordering::Relaxed);
             let chunk = bytes.get(..read).unwrap_or_default();
             let decoded = decoder.push(chunk, &mut text);
-            // What was decoded before the fault counts.
+            // The text that was decoded before the fault counts.
             self.find(&text)?;
             decoded.map_err(|error| error.to_string())?;
             text.clear();

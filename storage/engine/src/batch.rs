@@ -10,7 +10,7 @@ pub struct Batch {
     parts: Vec<Part>,
 }
 
-/// What the next `first + second` bytes are.
+/// Describes the next `first + second` bytes of a batch.
 #[derive(Debug, Clone, Copy)]
 struct Part {
     kind: Kind,
@@ -32,6 +32,17 @@ pub(crate) enum Change<'a> {
     Put { key: &'a [u8], value: &'a [u8] },
     Delete { key: &'a [u8] },
     DeleteRange { from: &'a [u8], to: &'a [u8] },
+}
+
+// === impl Change ===
+
+impl Change<'_> {
+    pub(crate) fn first_key(&self) -> &[u8] {
+        match self {
+            Change::Put { key, .. } | Change::Delete { key } => key,
+            Change::DeleteRange { from, .. } => from,
+        }
+    }
 }
 
 // === impl Batch ===

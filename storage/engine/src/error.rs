@@ -1,6 +1,8 @@
-//! What can go wrong with a disk.
+//! Storage errors.
 
 use std::sync::Arc;
+
+use crate::table::TableId;
 
 /// An infrastructure failure. Cheap to clone, because one failed write fails many waiters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -15,7 +17,7 @@ pub enum EngineError {
     /// because what is on disk is not known. The node must restart.
     #[error("storage is out of service: {0}")]
     Poisoned(Arc<str>),
-    /// The caller asked for what cannot be, such as a gap in a log. Nothing has changed.
+    /// The request is invalid, such as an append that leaves a gap in a log. Nothing has changed.
     #[error("storage refused the request: {0}")]
     Refused(Arc<str>),
     /// The store was closed, or the group destroyed.
@@ -50,7 +52,11 @@ impl EngineError {
         EngineError::Refused(why.into())
     }
 
-    /// What everybody gets who comes after this error.
+    pub(crate) fn no_table(table: TableId) -> EngineError {
+        EngineError::refused(format!("there is no table {}", table.0))
+    }
+
+    /// The error that all calls get after this one.
     pub(crate) fn poison(&self) -> EngineError {
         match self {
             EngineError::Poisoned(text) => EngineError::Poisoned(Arc::clone(text)),

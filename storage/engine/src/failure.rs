@@ -1,4 +1,4 @@
-//! What first put a store out of service, for everybody who must hear of it.
+//! The first fatal error of a store, and the tasks that wait for one.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use crate::error::EngineError;
 
-/// Set once and never taken back: after a failed write or fsync nobody knows what the disk holds, and
-/// damaged rows stay damaged.
+/// A store's fatal error. It is never cleared: after a failed write or fsync the disk's contents are unknown,
+/// and damaged rows stay damaged.
 #[derive(Debug, Default)]
 pub(crate) struct Failure {
     error: OnceLock<EngineError>,
@@ -43,8 +43,8 @@ impl Failure {
         }
     }
 
-    /// What a read met, for whoever wanted to read. Damage puts the store out of service: a replica that
-    /// leads would refuse the same rows for ever, which others have whole.
+    /// Converts a read error. Corruption puts the store out of service, because a leader would otherwise fail
+    /// for ever on rows that other replicas have intact.
     pub(crate) fn on_read(&self, error: rocksdb::Error) -> EngineError {
         let error = EngineError::from(error);
         if matches!(error, EngineError::Corruption(_)) {

@@ -31,4 +31,4 @@ pub use metrics::describe;
 pub use options::{LogOptions, StateOptions};
 pub use seeded::SeededBug;
 pub use state::{BulkWriter, Cursor, Row, Scan, StateStore, View};
-pub use table::{TableId, TableSpec};
+pub use table::{Shard, TableId, TableSpec};

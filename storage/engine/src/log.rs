@@ -6,9 +6,9 @@
 //!  group 1 append ─┘
 //! ```
 //!
-//! Entries can be read as soon as they are appended; they are durable when their completion runs.
-//! What waits while an fsync is under way goes into the next batch, so batches grow with load and
-//! no timer is involved.
+//! Entries can be read as soon as they are appended; they are durable when their completion runs. Changes
+//! that are queued during an fsync go into the next batch, so batches grow with load and no timer is
+//! involved.
 
 mod drive;
 mod flusher;
@@ -25,7 +25,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
@@ -38,12 +38,14 @@ use crate::failure::{Failed, Failure};
 use crate::files;
 use crate::options::LogOptions;
 use crate::records;
-pub use drive::{LogDrive, Step};
+pub use drive::LogDrive;
 use flusher::Flusher;
+pub use flusher::Step;
 use group::{CacheShare, Group};
 pub use handle::GroupLog;
 pub use queue::Completion;
-use queue::{Change, Operation, Queue};
+use queue::{Operation, Queue};
+use tail::{Change, Tail};
 
 /// A Raft group within the node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -64,10 +66,10 @@ pub(crate) struct Inner {
     writer: Mutex<Writer>,
 }
 
-/// Who empties the queue.
+/// The consumer of the write queue.
 enum Writer {
     Thread(JoinHandle<()>),
-    /// Whoever holds the [`LogDrive`]; and who must wait for a write here, does it himself.
+    /// No writer thread: a [`LogDrive`] or the caller that needs a write performs it. For the simulation.
     Driven(Arc<Flusher>),
     Stopped,
 }
@@ -86,9 +88,8 @@ impl LogStore {
     /// Opens or creates the database, finds the groups in it and starts the flusher thread.
     ///
     /// # Errors
-    /// [`EngineError`] when the directory cannot be used or its contents are damaged. The last
-    /// write, if a crash or a power cut has torn it, is no damage: nobody was told that it was
-    /// durable, and it is cut off.
+    /// [`EngineError`] when the directory cannot be used or its contents are damaged. The last write, if a
+    /// crash or a power cut has torn it, is no damage: it was never acknowledged, and it is cut off.
     pub fn open(path: &Path, options: LogOptions) -> Result<LogStore, EngineError> {
         LogStore::open_with(path, options, |flusher| {
             Ok((Writer::Thread(flusher.start()?), ()))
@@ -96,9 +97,9 @@ impl LogStore {
         .map(|(store, ())| store)
     }
 
-    /// As [`LogStore::open`], without a thread: nothing is written before the drive is told to. The
-    /// queue has no bound then, because nobody could wait for room on the thread that makes it. The files
-    /// are [disposable](LogOptions::disposable).
+    /// As [`LogStore::open`], without a thread: only the drive writes. The queue has no bound then, because
+    /// back-pressure would block the thread that drains it. The files are
+    /// [disposable](LogOptions::disposable).
     ///
     /// # Errors
     /// As [`LogStore::open`].
@@ -181,40 +182,45 @@ impl LogStore {
     }
 
     /// Removes the log of a group, durably. Changes through handles from before complete with
-    /// [`EngineError::Closed`]; a handle taken afterwards starts an empty log. What was promised
-    /// stays: the vote, and `ended`, by which the caller knows where the log ended; the note of an
-    /// earlier time when none is given. Blocks for an fsync.
+    /// [`EngineError::Closed`]; a handle taken afterwards starts an empty log. The vote is kept, and so is
+    /// `ended`, the caller's marker of the log's end; `None` keeps an earlier marker. Blocks for an fsync.
     ///
     /// # Errors
     /// [`EngineError`] when the removal could not be made durable.
     pub fn destroy_group(&self, id: GroupId, ended: Option<Bytes>) -> Result<(), EngineError> {
-        let (done, destroyed) = sync_channel(1);
-        {
-            let mut groups = self.inner.groups.lock();
-            let group = groups
-                .remove(&id)
-                .unwrap_or_else(|| Arc::new(Group::new(id)));
-            let _order = group.order.lock();
-            let next = group.tail.lock().destroy(ended.clone());
-            let operation = Operation {
-                group: Arc::clone(&group),
-                change: Change::Destroy { ended },
-                committed: None,
-                done: Some(Box::new(move |result| drop(done.send(result)))),
-            };
-            // Queued before anybody can get a new handle: what that one appends comes behind.
-            self.inner.queue.push(operation);
-            if !next.is_blank() {
-                groups.insert(id, Arc::new(Group::with_tail(id, next)));
-            }
-            self.inner.cache.set_groups(groups.len());
-        }
-        self.inner.drive();
-        destroyed.recv().unwrap_or(Err(EngineError::Closed))
+        let destroyed = self.inner.queue_end_of_group(id, |tail| {
+            (tail.destroy(ended.clone()), Change::Destroy { ended })
+        });
+        self.inner.wait_for(&destroyed)
     }
 
-    /// Bytes in files of entries, roughly: what was purged counts until its files are rewritten, and what was
-    /// written last is in memory still.
+    /// Removes groups for good, durably: entries, votes and marks. Their ids must never be used again, because a
+    /// replica without its vote could vote twice in a term. Changes through existing handles complete with
+    /// [`EngineError::Closed`]. Blocks until the disk space is free; other groups go on writing. Idempotent.
+    ///
+    /// # Errors
+    /// [`EngineError`] when the removal could not be made durable; some of the groups may be gone.
+    pub fn remove_groups(&self, ids: &[GroupId]) -> Result<(), EngineError> {
+        let (Some(first), Some(last)) = (ids.iter().min(), ids.iter().max()) else {
+            return Ok(());
+        };
+        let remove = |tail: &mut Tail| {
+            tail.destroy(None);
+            (Tail::default(), Change::Remove)
+        };
+        // All are queued before any is awaited, so that they share fsyncs.
+        let removals: Vec<_> = ids
+            .iter()
+            .map(|id| self.inner.queue_end_of_group(*id, remove))
+            .collect();
+        for removed in &removals {
+            self.inner.wait_for(removed)?;
+        }
+        self.compact_groups(*first, *last)
+    }
+
+    /// Approximate bytes in the table files of entries. Purged entries count until they are compacted;
+    /// entries in the memtable do not count.
     ///
     /// # Errors
     /// A database error.
@@ -228,7 +234,7 @@ impl LogStore {
     /// Bytes that the disk has left.
     ///
     /// # Errors
-    /// The file system does not tell.
+    /// The file system's statistics cannot be read.
     pub fn free_bytes(&self) -> Result<u64, EngineError> {
         let disk = rustix::fs::statvfs(self.inner.db.path()).map_err(io::Error::from)?;
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
@@ -240,8 +246,7 @@ impl LogStore {
         self.inner.failure.failed()
     }
 
-    /// Copies the files of this moment to `dir`, which must not exist: what a process finds that
-    /// starts after this one was killed. What waits for the flusher is not in it.
+    /// Copies the files to `dir`, which must not exist, as a crash would leave them: without queued changes.
     ///
     /// # Errors
     /// [`EngineError`] when the directory exists or cannot be written.
@@ -249,7 +254,7 @@ impl LogStore {
         files::copy(&self.inner.db, dir)
     }
 
-    /// Writes what is queued and stops the flusher. Later changes complete at once, on the caller's
+    /// Writes the queued changes and stops the flusher. Later changes complete at once, on the caller's
     /// thread, with [`EngineError::Closed`]. Blocks for the writes that are queued.
     pub fn close(&self) {
         self.inner.close();
@@ -259,6 +264,38 @@ impl LogStore {
 // === impl Inner ===
 
 impl Inner {
+    /// Queues the last change of a group's log. `end` returns the tail that later handles start with, and the change.
+    fn queue_end_of_group(
+        &self,
+        id: GroupId,
+        end: impl FnOnce(&mut Tail) -> (Tail, Change),
+    ) -> Receiver<Result<(), EngineError>> {
+        let (done, written) = sync_channel(1);
+        let mut groups = self.groups.lock();
+        let group = groups
+            .remove(&id)
+            .unwrap_or_else(|| Arc::new(Group::new(id)));
+        let _order = group.order.lock();
+        let (next, change) = end(&mut group.tail.lock());
+        // Queued before a new handle can be taken, so that its appends come behind.
+        self.queue.push(Operation {
+            group: Arc::clone(&group),
+            change,
+            committed: None,
+            done: Some(Box::new(move |result| drop(done.send(result)))),
+        });
+        if !next.is_blank() {
+            groups.insert(id, Arc::new(Group::with_tail(id, next)));
+        }
+        self.cache.set_groups(groups.len());
+        written
+    }
+
+    fn wait_for(&self, written: &Receiver<Result<(), EngineError>>) -> Result<(), EngineError> {
+        self.drive();
+        written.recv().unwrap_or(Err(EngineError::Closed))
+    }
+
     fn close(&self) {
         let groups: Vec<Arc<Group>> = self.groups.lock().values().cloned().collect();
         for group in groups {

@@ -1,4 +1,4 @@
-//! What the databases measure. Labels never name a device or a group.
+//! Metrics of the databases. Labels never name a device or a group.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Sizes of the databases, and what they become in RocksDB's terms.
+//! Sizes of the databases, and the RocksDB options made from them.
 
 use std::time::Duration;
 
@@ -12,23 +12,27 @@ use crate::table::TableSpec;
 /// behind a whole file.
 const SYNC_STEP_BYTES: u64 = 1 << 20;
 
-/// Bytes a second at which files are written in the background, at most. As long as that is not needed it is a
-/// twentieth, and it grows by a twentieth of itself every 0.4 s when it is. A whole buffer that goes to the disk at
-/// once holds up every fsync meanwhile, for half a second and more on a disk that is not fast; one that goes more
-/// slowly than a single client fills the next ones stops all writes for seconds. At first it is half, so that a start
-/// after a crash, which writes what was in memory, takes no longer.
+/// The ceiling of the auto-tuned rate limit for flushes and compactions, in bytes a second. The rate falls to
+/// a twentieth when idle, and grows by 5 % every 0.4 s on demand. An unthrottled flush delays every fsync, by
+/// half a second and more on a slow disk; one that is slower than a client fills the next memtables stalls
+/// all writes for seconds. The rate starts at half, so that the flush of a crash recovery is not slowed.
 const BACKGROUND_BYTES: i64 = 640 << 20;
-/// How often a share of that is given out. RocksDB looks at what is needed after a hundred of them.
+/// The refill period of the rate limiter. RocksDB tunes the rate after a hundred of them.
 const BACKGROUND_STEP: Duration = Duration::from_millis(4);
-/// One time in so many, compactions come before flushes; RocksDB's default.
+/// Compactions get priority over flushes once in this many times; RocksDB's default.
 const BACKGROUND_FAIRNESS: i32 = 10;
 
-/// How table files are laid out: what RocksDB 11.8 writes by default. A node that goes back to the release before must
-/// be able to read them. So this is raised one release after the library has been replaced by one that can read more.
+/// The format version of table files, the default of RocksDB 11.8. A node that is rolled back must be able to
+/// read them, so this is raised one release after the library is upgraded.
 const TABLE_FORMAT: i32 = 7;
 
-/// What RocksDB calls [`LogOptions::disposable`]: its C interface has no functions for these.
-const DISPOSABLE: &str = "allow_fallocate=false;avoid_flush_during_shutdown=true";
+/// The step by which a shard's memtable grows. With RocksDB's 1 MiB, a hundred shards of a few rows each would use up
+/// [`StateOptions::total_write_buffer_bytes`] and cause flush after flush.
+const SHARD_ARENA_BYTES: usize = 64 << 10;
+
+/// [`LogOptions::disposable`] as an option string, because RocksDB's C interface has no setters for these.
+const DISPOSABLE: &str = "allow_fallocate=false;avoid_flush_during_shutdown=true;\
+                          max_file_opening_threads=1;info_log_level=FATAL_LEVEL";
 
 /// How the log database is run. Sizes are in bytes.
 #[derive(Debug, Clone)]
@@ -38,10 +42,10 @@ pub struct LogOptions {
     /// Durable entries kept in memory for reading, all groups together; each gets an equal share.
     /// Entries that are not durable yet are kept in any case and do not count.
     pub cache_bytes: usize,
-    /// What may wait for the flusher; beyond it changes block until it has caught up.
+    /// Capacity of the flusher's queue; when it is full, changes block (back-pressure).
     pub queue_bytes: usize,
-    /// Whether nobody needs the files once the process has ended, as in a simulation. They take no room
-    /// ahead of what is written then, and closing flushes nothing.
+    /// Whether the files are thrown away when the process ends, as in a simulation. They are not preallocated
+    /// then, and closing flushes nothing.
     pub disposable: bool,
 }
 
@@ -52,7 +56,7 @@ pub struct StateOptions {
     pub cache_bytes: usize,
     /// Unflushed writes of one table at which all tables are flushed.
     pub write_buffer_bytes: usize,
-    /// Unflushed writes of all tables at which all tables are flushed.
+    /// Unflushed writes of all tables and shards at which all tables are flushed.
     pub total_write_buffer_bytes: usize,
     /// As [`LogOptions::disposable`].
     pub disposable: bool,
@@ -76,11 +80,10 @@ impl LogOptions {
         let mut options = base(self.disposable)?;
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
         options.set_enable_pipelined_write(false);
-        // What a crash has torn is cut off before the database is opened, see `records`; anything
-        // else is damage and must show: a log that quietly ends early is a vote for losing
-        // acknowledged entries. The two can be told apart only in files that were never used
-        // before, so log files are not recycled (RocksDB ignores `recycle_log_file_num` in this
-        // mode), although that would make fsync cheaper.
+        // A torn write is cut off before the database is opened, see `records`; anything else is damage and
+        // must show: a log that quietly ends early is a vote for losing acknowledged entries. The two can be
+        // told apart only in files that were never used before, so log files are not recycled (RocksDB
+        // ignores `recycle_log_file_num` in this mode), although that would make fsync cheaper.
         options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
         // Notices a log file that is missing or cut short, other than the newest one.
         options.set_track_and_verify_wals_in_manifest(true);
@@ -90,7 +93,7 @@ impl LogOptions {
     pub(crate) fn family(&self) -> Options {
         let mut blocks = BlockBasedOptions::default();
         blocks.set_format_version(TABLE_FORMAT);
-        // Who reads from files reads once: a follower that is far behind.
+        // A small cache suffices: only a lagging follower reads from files, and it reads each entry once.
         blocks.set_block_cache(&Cache::new_lru_cache(4 << 20));
         let mut options = Options::default();
         options.set_block_based_table_factory(&blocks);
@@ -117,7 +120,7 @@ impl Default for StateOptions {
 impl StateOptions {
     pub(crate) fn database(&self) -> Result<Options, rocksdb::Error> {
         let mut options = base(self.disposable)?;
-        // Without a write-ahead log this is what makes the tables agree after a crash.
+        // Without a write-ahead log, atomic flushes keep the tables consistent after a crash.
         options.set_atomic_flush(true);
         let buffers =
             WriteBufferManager::new_write_buffer_manager(self.total_write_buffer_bytes, false);
@@ -148,6 +151,12 @@ impl StateOptions {
             options.set_enable_blob_gc(false);
             options.set_blob_cache(cache);
         }
+        options
+    }
+
+    pub(crate) fn shard(&self, spec: &TableSpec, cache: &Cache) -> Options {
+        let mut options = self.table(spec, cache);
+        options.set_arena_block_size(SHARD_ARENA_BYTES);
         options
     }
 }

@@ -1,8 +1,9 @@
-//! The ends of RocksDB's files of records: what a power cut has torn is cut off, what was changed later is an error.
+//! Recovery of RocksDB's record files: a torn last write is cut off, later corruption is an error.
 //!
-//! The write-ahead log and the manifest, which names a database's files, are sequences of records. Each write is
-//! synced before the next one begins and before anybody relies on it. So a power cut can take the last write only, but
-//! any part of it: a file may have its new length before it has the data, and reads as zeros where that is missing.
+//! The write-ahead log and the manifest, which names a database's files, are sequences of records. Each write
+//! is synced before the next one begins and before it is acknowledged. So a power cut can take the last write
+//! only, but any part of it: a file may have its new length before it has the data, and reads as zeros where
+//! that is missing.
 //!
 //! ```text
 //!  record ┃ record ┃ a record that goes over several pages
@@ -32,7 +33,7 @@ use crate::error::EngineError;
 use contents::Contents;
 use end::End;
 
-/// What a power cut has left of the last write to a file.
+/// The remains of a file's last write after a power cut.
 struct TornWrite {
     file: PathBuf,
     /// Where it begins.
@@ -59,9 +60,8 @@ pub(crate) fn recover(database: &Path) -> Result<(), EngineError> {
 
 /// At most one of the write-ahead log and one of the manifest.
 fn find_torn_writes(database: &Path) -> Result<Vec<TornWrite>, EngineError> {
-    let manifest = match fs::read_to_string(database.join("CURRENT")) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        name => database.join(name?.trim_end()),
+    let Some(manifest) = current_manifest(database)? else {
+        return Ok(Vec::new());
     };
     let mut torn = Vec::new();
     torn.extend(find_torn_write(manifest, Contents::Edits)?);
@@ -76,6 +76,32 @@ fn find_torn_writes(database: &Path) -> Result<Vec<TornWrite>, EngineError> {
         torn.extend(find_torn_write(newest, Contents::Changes)?);
     }
     Ok(torn)
+}
+
+/// The manifest that the file `CURRENT` names; `None` for a database that does not exist yet.
+fn current_manifest(database: &Path) -> Result<Option<PathBuf>, EngineError> {
+    let current = database.join("CURRENT");
+    let content = match fs::read(&current) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        content => content.map_err(|error| {
+            EngineError::Io(format!("cannot read {}: {error}", current.display()).into())
+        })?,
+    };
+    let content = String::from_utf8_lossy(&content);
+    let (current, name) = (current.display(), content.trim_end());
+    let number = name.strip_prefix("MANIFEST-");
+    if number.is_none_or(|number| number.parse::<u64>().is_err()) {
+        return Err(EngineError::damaged(format!(
+            "{current} does not hold the name of a manifest, the list of the database's files"
+        )));
+    }
+    let manifest = database.join(name);
+    if !manifest.try_exists()? {
+        return Err(EngineError::damaged(format!(
+            "{current} names {name} as the list of the database's files, and that file is missing"
+        )));
+    }
+    Ok(Some(manifest))
 }
 
 /// The files of the write-ahead log, oldest first.

@@ -1,10 +1,10 @@
-//! Bugs that are put in on purpose, to see whether those who look for bugs find them.
+//! Deliberate bugs that test whether the simulation's checks find them.
 //!
-//! A process has none until it plants one. The simulation does when it is told to; a node has no way to.
+//! A process has none until it plants one. The simulation does so on request; a node cannot.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// What is planted, counted from 1; 0 for nothing.
+/// The planted bug, counted from 1; 0 for none.
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
 /// A promise that is broken on purpose.
@@ -14,17 +14,17 @@ pub enum SeededBug {
     AckBeforeFsync,
     /// A proposal is not bound to the term in which it was decided.
     UnfencedProposal,
-    /// What a session sends that was replaced is stored all the same.
+    /// Events of a superseded session are stored.
     UnfencedSession,
     /// A leader answers reads without asking whether it still leads.
     StaleRead,
     /// The log is cut off before the state that replaces it is on disk.
     LostPurgeBound,
-    /// What is sent again is stored again.
+    /// Retransmitted events are stored twice.
     SkippedDedup,
     /// A message that was completed is delivered once more.
     DoubleDelivery,
-    /// The hub's time is the clock of whoever leads.
+    /// The hub's time is the leader's own clock.
     OwnClock,
 }
 

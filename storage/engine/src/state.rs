@@ -1,15 +1,17 @@
 //! The state database: tables without a write-ahead log, flushed together.
 //!
-//! A write is in memory until [`StateStore::flush`], which puts everything written before it on
-//! disk, over all tables at one point. After a crash the database holds a prefix of the writes,
-//! whole over all tables; whoever owns the rows keeps the position to replay from among them.
-//! [`StateStore::ingest`] and [`StateStore::drop_files_in_range`] change files and so are durable
-//! at once.
+//! A write is in memory until [`StateStore::flush`], which puts everything written before it on disk, over
+//! all tables at one point. After a crash the database holds a prefix of the writes, consistent over all
+//! tables; callers store their replay position with their rows. [`StateStore::ingest`],
+//! [`StateStore::drop_files_in_range`] and [`StateStore::drop_shard`] change files and so are durable at
+//! once.
 
 mod bulk;
 mod cursor;
+mod families;
 mod files;
 mod scan;
+mod shards;
 mod view;
 
 use std::path::Path;
@@ -18,10 +20,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use rocksdb::{
-    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, FlushOptions, WriteBatch, WriteOptions,
-};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use rocksdb::{Cache, FlushOptions, WriteBatch, WriteOptions};
 
 use crate::batch::{Batch, Change};
 use crate::error::EngineError;
@@ -32,6 +32,7 @@ use crate::records;
 use crate::table::{TableId, TableSpec};
 pub use bulk::BulkWriter;
 pub use cursor::Cursor;
+use families::{Database, Families, Family};
 pub use scan::{Row, Scan};
 pub use view::View;
 use view::Views;
@@ -47,8 +48,9 @@ pub struct StateStore {
 }
 
 struct Inner {
-    db: Arc<DB>,
-    tables: Arc<[TableSpec]>,
+    families: Arc<Families>,
+    /// Held exclusively while a shard is created or dropped; see [`StateStore::freeze_family_set`].
+    family_set: RwLock<()>,
     options: StateOptions,
     cache: Cache,
     failure: Arc<Failure>,
@@ -62,7 +64,7 @@ struct Inner {
 impl std::fmt::Debug for StateStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("StateStore")
-            .field("path", &self.inner.db.path())
+            .field("path", &self.db().path())
             .finish_non_exhaustive()
     }
 }
@@ -81,13 +83,9 @@ impl StateStore {
     ) -> Result<StateStore, EngineError> {
         records::recover(path)?;
         let cache = Cache::new_lru_cache(options.cache_bytes);
-        let families = tables
-            .iter()
-            .map(|spec| ColumnFamilyDescriptor::new(spec.name, options.table(spec, &cache)));
-        let db = DB::open_cf_descriptors(&options.database()?, path, families)?;
         let inner = Inner {
-            db: Arc::new(db),
-            tables: tables.into(),
+            families: Arc::new(Families::open(path, tables, &options, &cache)?),
+            family_set: RwLock::default(),
             options,
             cache,
             failure: Arc::default(),
@@ -103,13 +101,13 @@ impl StateStore {
     /// Applies a batch as one; readable when this returns, durable after the next flush.
     ///
     /// # Errors
-    /// [`EngineError::Refused`] for a table that there is not, and then nothing has changed; any
-    /// other puts the store out of service.
+    /// [`EngineError::Refused`] for an unknown table, and then nothing has changed; any other puts the store
+    /// out of service.
     pub fn write(&self, batch: Batch) -> Result<(), EngineError> {
         self.inner.failure.check()?;
         let mut rows = WriteBatch::with_capacity_bytes(batch.byte_len());
         for (table, change) in batch.changes() {
-            let family = self.family(table)?;
+            let family = &self.family(table, change.first_key())?;
             match change {
                 Change::Put { key, value } => rows.put_cf(family, key, value),
                 Change::Delete { key } => rows.delete_cf(family, key),
@@ -118,7 +116,9 @@ impl StateStore {
         }
         let mut options = WriteOptions::default();
         options.disable_wal(true);
-        self.must(self.inner.db.write_opt(rows, &options))?;
+        // A write that races with the drop of its shard must not put the store out of service.
+        options.set_ignore_missing_column_families(true);
+        self.poison_on_error(self.db().write_opt(rows, &options))?;
         self.inner.writes.fetch_add(1, Ordering::AcqRel);
         metrics::state_written(batch.byte_len());
         Ok(())
@@ -129,15 +129,15 @@ impl StateStore {
     /// # Errors
     /// [`EngineError`] when the disk cannot be read.
     pub fn get(&self, table: TableId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let row = self.inner.db.get_cf(self.family(table)?, key);
+        let row = self.db().get_cf(&self.family(table, key)?, key);
         let row = row.map_err(|error| self.inner.failure.on_read(error))?;
         Ok(row.map(Bytes::from))
     }
 
     /// The rows from `from` (inclusive) to `to` (exclusive), ascending, as of now.
     pub fn scan(&self, table: TableId, from: &[u8], to: &[u8]) -> Scan<'_> {
-        match self.family(table) {
-            Ok(family) => Scan::over(&self.inner.db, family, (from, to), &self.inner.failure),
+        match self.family(table, from) {
+            Ok(family) => Scan::over(self.db(), family, (from, to), &self.inner.failure),
             Err(error) => Scan::failed(error),
         }
     }
@@ -165,25 +165,19 @@ impl StateStore {
         from: &[u8],
         to: &[u8],
     ) -> Result<Option<Row>, EngineError> {
-        let Inner { db, failure, .. } = &*self.inner;
-        scan::last(db, self.family(table)?, (from, to), failure)
+        let family = self.family(table, from)?;
+        scan::last(self.db(), &family, (from, to), &self.inner.failure)
     }
 
     /// All tables at this moment.
     pub fn view(&self) -> View {
         let Inner {
-            db,
-            tables,
+            families,
             views,
             failure,
             ..
         } = &*self.inner;
-        View::open(
-            Arc::clone(db),
-            Arc::clone(tables),
-            Arc::clone(views),
-            Arc::clone(failure),
-        )
+        View::open(Arc::clone(families), Arc::clone(views), Arc::clone(failure))
     }
 
     /// Puts everything written so far on disk, all tables at one point. Blocks; callers that come
@@ -199,17 +193,16 @@ impl StateStore {
             return Ok(());
         }
         let covered = self.inner.writes.load(Ordering::Acquire);
-        let families: Result<Vec<_>, _> = (0..self.inner.tables.len())
-            .map(|table| self.family(TableId(table)))
-            .collect();
-        let families = families?;
+        let _family_set = self.freeze_family_set();
+        let families = self.inner.families.all();
+        let families: Vec<_> = families.iter().collect();
         let mut options = FlushOptions::default();
         options.set_wait(true);
         let started = Instant::now();
-        self.must(self.inner.db.flush_cfs_opt(&families, &options))?;
-        // One that is not corrected may have waited for a flush that was under way, and not for this one.
+        self.poison_on_error(self.db().flush_cfs_opt(&families, &options))?;
+        // An uncorrected RocksDB may have waited for a flush that was under way, and not for this one.
         while cfg!(uncorrected_rocksdb) && self.is_flushing(&families)? {
-            self.must(self.inner.db.flush_cfs_opt(&families, &options))?;
+            self.poison_on_error(self.db().flush_cfs_opt(&families, &options))?;
         }
         metrics::state_flushed(started.elapsed());
         *flushed = covered;
@@ -227,12 +220,11 @@ impl StateStore {
         self.inner.failure.set(&EngineError::Io(reason.into()));
     }
 
-    fn is_flushing(&self, families: &[&ColumnFamily]) -> Result<bool, EngineError> {
+    fn is_flushing(&self, families: &[&Family<'_>]) -> Result<bool, EngineError> {
         for family in families {
             let waiting = self
-                .inner
-                .db
-                .property_int_value_cf(family, UNFLUSHED_BUFFERS)?;
+                .db()
+                .property_int_value_cf(*family, UNFLUSHED_BUFFERS)?;
             if waiting.is_none_or(|buffers| buffers > 0) {
                 return Ok(true);
             }
@@ -240,29 +232,30 @@ impl StateStore {
         Ok(false)
     }
 
-    fn family(&self, table: TableId) -> Result<&ColumnFamily, EngineError> {
-        family(&self.inner.db, &self.inner.tables, table)
+    fn db(&self) -> &Database {
+        self.inner.families.db()
     }
 
-    /// A failure of this puts the store out of service.
-    fn must<T>(&self, result: Result<T, rocksdb::Error>) -> Result<T, EngineError> {
-        result.map_err(|error| {
-            let error = EngineError::from(error);
-            self.inner.failure.set(&error);
-            error
-        })
+    fn family(&self, table: TableId, key: &[u8]) -> Result<Family<'_>, EngineError> {
+        self.inner.families.of_key(table, key)
     }
-}
 
-fn family<'a>(
-    db: &'a DB,
-    tables: &[TableSpec],
-    table: TableId,
-) -> Result<&'a ColumnFamily, EngineError> {
-    tables
-        .get(table.0)
-        .and_then(|spec| db.cf_handle(spec.name))
-        .ok_or_else(|| EngineError::refused(format!("there is no table {}", table.0)))
+    /// Keeps shards from being created or dropped. Every call that may flush holds it: RocksDB lists the column
+    /// families first and stops writes later, so it would flush a batch without its rows in a shard that is newer than
+    /// the list. Does not queue behind a waiting creation, which may wait for a long compaction.
+    fn freeze_family_set(&self) -> RwLockReadGuard<'_, ()> {
+        self.inner.family_set.read_recursive()
+    }
+
+    /// Puts the store out of service if `result` is an error.
+    fn poison_on_error<T>(
+        &self,
+        result: Result<T, impl Into<EngineError>>,
+    ) -> Result<T, EngineError> {
+        result
+            .map_err(Into::into)
+            .inspect_err(|error| self.inner.failure.set(error))
+    }
 }
 
 #[cfg(test)]

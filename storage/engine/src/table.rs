@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TableId(pub usize);
 
-/// What a table is made for.
+/// The name and storage layout of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TableSpec {
     /// Name of the column family; never given to another kind of row.
@@ -12,4 +12,15 @@ pub struct TableSpec {
     /// Values of kilobytes that are written once and read in order. They are kept in files of
     /// their own, which compaction does not rewrite.
     pub large_values: bool,
+}
+
+/// The rows of a table whose keys begin with the same two bytes, kept in a column family of their own. They share no
+/// file with other rows, so their disk space is freed independently. See
+/// [`StateStore::create_shard`](crate::StateStore::create_shard).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Shard {
+    /// A table with [large values](TableSpec::large_values).
+    pub table: TableId,
+    /// The first two bytes of the keys, big-endian.
+    pub prefix: u16,
 }

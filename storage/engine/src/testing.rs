@@ -32,7 +32,7 @@ pub(crate) fn child_with_small_disk(test: &str, dir: &Path, blocks: u32) -> Comm
     command
 }
 
-/// What a child printed after `word`, line by line; ends when the child does.
+/// The output of a child after `word`, line by line; ends when the child does.
 pub(crate) fn reports(
     child: &mut Child,
     word: &'static str,

@@ -1,4 +1,4 @@
-//! What a device can ask the hub to send it.
+//! The channels that a device can subscribe to.
 
 /// One kind of thing that a hub sends to a device or module. The numbers are stored: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum Channel {
     DeviceBoundUnacknowledged = 6,
 }
 
-/// What a device has subscribed to: a set of channels in one byte.
+/// A device's subscriptions: a set of channels in one byte.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub struct Channels(u8);
 

@@ -1,7 +1,7 @@
-//! What an operator decides about a hub.
+//! The settings of a hub that an operator can change.
 //!
-//! A hub is created with what the file of its first node says. From then on it has a configuration of its own,
-//! which all nodes go by and which changes while it serves.
+//! The first hub is created from the configuration file of the first node. From then on it has a
+//! configuration of its own, which all nodes go by and which changes while it serves.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -18,8 +18,8 @@ use crate::limits::{
     InvalidLimits, Limits, MAX_ALIASES, MIN_RETENTION_BYTES, MIN_RETENTION_SECONDS,
 };
 
-/// The kinds of events that a hub can tell about its devices.
-const TOLD: [MessageSource; 3] = [
+/// The kinds of events that a hub can emit about its devices.
+const EMITTED_SOURCES: [MessageSource; 3] = [
     MessageSource::TwinChange,
     MessageSource::DeviceLifecycle,
     MessageSource::DeviceConnectionState,
@@ -32,15 +32,15 @@ pub struct HubConfiguration {
     pub name: HubName,
     /// Further names and addresses that clients may write instead.
     pub aliases: Vec<HubName>,
-    /// What the hub itself tells in its event stream; telemetry is always there.
+    /// The kinds of events that the hub itself emits; telemetry is always stored.
     pub events: EventSources,
     /// How long events stay readable.
     pub retention: Retention,
-    /// What the hub allows.
+    /// The hub's limits.
     pub limits: Limits,
 }
 
-/// How long events stay readable; what comes first counts.
+/// How long events stay readable; the limit that is reached first applies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default, deny_unknown_fields)]
 pub struct Retention {
@@ -79,14 +79,14 @@ impl HubConfiguration {
         std::iter::once(&self.name).chain(&self.aliases)
     }
 
-    /// The configuration after the changes in a JSON object. What it does not name stays as it is, in
+    /// The configuration after the changes in a JSON object. Settings that it omits are unchanged, in
     /// `retention` and `limits` as well; `null` brings a default back.
     ///
     /// A hub that gets another name keeps the old one as an alias: clients go on with their connection
     /// strings until it is taken away.
     ///
     /// # Errors
-    /// The first setting that there is not, or that cannot be so.
+    /// The first setting that is unknown or invalid.
     pub fn changed(&self, changes: &Map<String, Value>) -> Result<Self, InvalidConfiguration> {
         let mut changed = self.clone();
         for (key, value) in changes {
@@ -111,7 +111,11 @@ impl HubConfiguration {
         if self.aliases.len() > MAX_ALIASES {
             return Err(invalid("aliases", format!("has at most {MAX_ALIASES}")));
         }
-        if let Some(other) = self.events.iter().find(|source| !TOLD.contains(source)) {
+        if let Some(other) = self
+            .events
+            .iter()
+            .find(|source| !EMITTED_SOURCES.contains(source))
+        {
             let problem = format!(
                 "cannot have {}: the hub tells nothing of that kind",
                 other.name()
@@ -163,7 +167,7 @@ fn read<T: DeserializeOwned>(key: &str, value: &Value) -> Result<T, InvalidConfi
     })
 }
 
-/// What serde says of a value, without its names for numbers.
+/// Rewords serde's error about a value, without Rust's names of number types.
 fn in_words(key: &str, error: &str) -> String {
     let is_number = |kind: &str| ["u8", "u16", "u32", "u64", "usize"].contains(&kind);
     let kinds = ["invalid type: ", "invalid value: "];

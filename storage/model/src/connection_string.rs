@@ -40,7 +40,7 @@ pub enum InvalidConnectionString {
     Key(#[from] InvalidKey),
 }
 
-/// Whose key a connection string carries.
+/// The owner of the key in a connection string.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConnectionSubject {
     /// A shared access policy, by its name.
@@ -78,8 +78,8 @@ impl ConnectionString {
         }
     }
 
-    /// Names of pairs in any case and order; pairs of other names (`GatewayHostName`) are ignored, and so is what
-    /// came along when the text was copied: quotes, blanks, and the JSON that `az` prints around it.
+    /// Names of pairs in any case and order; pairs of other names (`GatewayHostName`) are ignored, and so are
+    /// leftovers of copying: quotes, blanks, and the JSON that `az` prints around it.
     pub fn parse(text: &str) -> Result<Self, InvalidConnectionString> {
         let unwrapped = from_json(text);
         let text = tidy(unwrapped.as_deref().unwrap_or(text));
@@ -150,8 +150,8 @@ impl FromStr for ConnectionString {
     }
 }
 
-/// Displays as `Endpoint=sb://…/;SharedAccessKeyName=…;SharedAccessKey=…;EntityPath=…`: what Event Hubs
-/// clients take.
+/// Displays as `Endpoint=sb://…/;SharedAccessKeyName=…;SharedAccessKey=…;EntityPath=…`: the form that Event
+/// Hubs clients take.
 #[derive(Debug, Clone, Copy)]
 pub struct EventHubConnectionString<'a> {
     host: &'a HubName,
@@ -173,7 +173,7 @@ impl fmt::Display for EventHubConnectionString<'_> {
     }
 }
 
-/// What `az iot hub connection-string show` prints, unless it is asked for text.
+/// Extracts the string from the JSON that `az iot hub connection-string show` prints by default.
 fn from_json(text: &str) -> Option<String> {
     #[derive(serde::Deserialize)]
     #[serde(rename_all = "camelCase")]
@@ -194,7 +194,7 @@ struct Pairs<'a> {
     key: Option<&'a str>,
     device: Option<&'a str>,
     module: Option<&'a str>,
-    /// Of Event Hubs.
+    /// The Event Hubs endpoint.
     endpoint: Option<&'a str>,
     /// In place of a key.
     signature: Option<&'a str>,

@@ -18,7 +18,7 @@ pub enum InvalidDuration {
     NoUnit {
         /// All of it.
         text: String,
-        /// What the unit is missing behind.
+        /// The number that lacks a unit.
         number: String,
     },
     /// `M` is a month to some and a minute to others.
@@ -95,7 +95,7 @@ pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S:
 /// Reads a duration from a text.
 ///
 /// # Errors
-/// What is no text, and [`InvalidDuration`].
+/// A value that is not a string, and [`InvalidDuration`].
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     struct Visitor;
     impl de::Visitor<'_> for Visitor {
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused_with_an_example() {
+    fn an_invalid_duration_is_refused_with_an_example() {
         for text in [
             "",
             "soon",
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn a_written_value_is_read_back() {
         for seconds in [0, 1, 59, 3600, 86_400, 2_630_016, 31_557_600, 40_000_000] {
             let duration = Duration::from_secs(seconds);
             assert_eq!(parse(&format_duration(duration).to_string()), Ok(duration));

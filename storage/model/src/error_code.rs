@@ -79,6 +79,7 @@ error_codes! {
     DeviceNotOnline = 404103;
     DeviceConnectionClosedRemotely = 404104;
     ConfigurationNotFound = 404301;
+    GenericConflict = 409000;
     DeviceAlreadyExists = 409001;
     LinkCreationConflict = 409002;
     JobAlreadyExists = 409104;

@@ -65,7 +65,7 @@ impl FromStr for ETag {
     }
 }
 
-/// What an `If-Match` header asks of a document before it may be changed.
+/// The condition of an `If-Match` header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, bincode::Encode, bincode::Decode)]
 pub enum Precondition {
     /// No header: nothing is asked.
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_tag_of_ours_is_refused() {
+    fn a_foreign_entity_tag_is_refused() {
         let bad = [
             "",
             "\"",

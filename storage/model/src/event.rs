@@ -1,4 +1,4 @@
-//! Events: what a device said, where it came from, and the encoded record.
+//! Events: their content, their origin, and the encoded record.
 //!
 //! An event is encoded once, at the edge that received it; the same bytes are replicated, stored
 //! and read:
@@ -10,11 +10,12 @@
 //!                                            Record::event() ◀──split─────┘  consumer
 //! ```
 //!
-//! What the hub vouches for (identity, generation, authentication, source) stands in the record's
+//! The facts that the hub vouches for (identity, generation, authentication, source) stand in the record's
 //! header, filled from [`Origin`]; nothing that a device can put into an [`Event`] reaches it.
 
 mod auth_method;
 mod batch;
+mod coded_enum;
 mod content;
 mod content_codec;
 mod record;

@@ -1,16 +1,16 @@
 //! Whole numbers in JSON text that would lose digits when they are read.
 //!
-//! JSON has one kind of number, and readers keep what does not fit into 64 bits as the nearest double. For a
-//! measurement that is what its writer expects; a SIM card's number of 20 digits becomes another one.
+//! JSON has one kind of number, and readers keep one that does not fit into 64 bits as the nearest double.
+//! That suits a measurement, but a SIM card's number of 20 digits becomes another one.
 
 use thiserror::Error;
 
 use crate::limits::{MAX_TWIN_INTEGER, MIN_TWIN_INTEGER};
 
-/// A double keeps every number of so many digits.
+/// The number of decimal digits that a double always preserves.
 const KEPT_DIGITS: usize = 15;
-/// Characters of a number that are told.
-const TOLD: usize = 48;
+/// The most characters of a number that an error quotes.
+const QUOTED_CHARS: usize = 48;
 
 /// A whole number of which some digits would be lost.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -24,12 +24,12 @@ pub struct InexactInteger {
     pub number: String,
 }
 
-/// Checks that every whole number in a JSON text is kept as it was written. To be called before a text of a user is
-/// read into twins, settings or anything else that is stored: afterwards nothing tells what the number was. Not for
-/// texts that are passed on as they are, such as messages and the payloads of methods.
+/// Checks that every whole number in a JSON text is kept as it was written. To be called before a text of a
+/// user is read into twins, settings or anything else that is stored: afterwards the original number is lost.
+/// Not for texts that are passed on as they are, such as messages and the payloads of methods.
 ///
-/// Integers must fit into 64 bits. `1e30` is kept, `12345678901234567890.0` is not; other numbers are doubles, and
-/// have as many digits as those. What is no JSON is left to its reader.
+/// Integers must fit into 64 bits. `1e30` is kept, `12345678901234567890.0` is not; other numbers are
+/// doubles, and have as many digits as those. Invalid JSON is left to the parser.
 ///
 /// # Errors
 /// The first such number, with its path.
@@ -52,7 +52,7 @@ pub fn check_integers(json: &[u8]) -> Result<(), InexactInteger> {
             if loses_digits(&number) {
                 return Err(InexactInteger {
                     path: path_to(json, at),
-                    number: number.chars().take(TOLD).collect(),
+                    number: number.chars().take(QUOTED_CHARS).collect(),
                 });
             }
         }
@@ -101,7 +101,7 @@ struct Significant {
 }
 
 impl Significant {
-    /// `None` for zero, and for what is no number.
+    /// `None` for zero, and for text that is not a number.
     fn of(number: &str) -> Option<Self> {
         let number = number.trim_start_matches('-');
         let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));

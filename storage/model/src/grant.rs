@@ -1,4 +1,4 @@
-//! What a session rests on, so that it can be ended when that goes away.
+//! The authorization of a session, recorded so that revoking it ends the session.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::permission::Permissions;
 use crate::policy::SharedAccessPolicy;
 use crate::x509::{AuthorityGrant, TrustStore};
 
-/// Whose word a session was opened on.
+/// The source of a session's authorization.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Grant {
     /// The identity's own keys or thumbprints; they stand in its record, and changing them ends its

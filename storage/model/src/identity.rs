@@ -1,14 +1,13 @@
 //! The identity registry's record of a device or module.
 
 mod ending;
-mod scope;
 
 use thiserror::Error;
 
 use crate::channel::Channels;
 use crate::codec::{self, CodecError};
+pub use crate::edge_scope::{EdgeScope, InvalidScope};
 pub use ending::{DetachReason, Ending};
-pub use scope::{EdgeScope, InvalidScope};
 
 use crate::etag::ETag;
 use crate::id::{Generation, Identity};
@@ -71,7 +70,7 @@ impl Thumbprints {
     }
 }
 
-/// What programs write before a thumbprint, in lower case; longer ones first.
+/// Labels that tools print before a thumbprint, in lower case; longer ones first.
 const THUMBPRINT_LABELS: [&str; 8] = [
     "sha2-256",
     "sha-256",
@@ -167,8 +166,7 @@ impl Status {
     }
 }
 
-/// What the registry keeps of a device or module. Stored through [`crate::codec`] with
-/// [`Self::VERSION`].
+/// The registry's record of a device or module. Stored through [`crate::codec`] with [`Self::VERSION`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct IdentityRecord {
     pub identity: Identity,
@@ -191,12 +189,12 @@ pub struct IdentityRecord {
     pub connection_state_updated_at: Timestamp,
     /// The last connect, receive or send over MQTT.
     pub last_activity_at: Timestamp,
-    /// What its last connection had subscribed to, if that asked to be remembered (MQTT 3.1.1,
-    /// 3.1.2.4). The session itself knows better while there is one.
+    /// The subscriptions of its last connection, if that asked for a persistent session (MQTT 3.1.1,
+    /// 3.1.2.4). An attached session has the current ones.
     pub subscriptions: Option<Channels>,
     /// How the last session ended, if there was one.
     pub last_ending: Option<Ending>,
-    /// Of a module: whose it is, such as `iotEdge`.
+    /// The manager of a module, such as `iotEdge`.
     pub managed_by: Option<String>,
     /// The Plug and Play model that its last connection named. The session itself knows better while there
     /// is one.
@@ -204,6 +202,22 @@ pub struct IdentityRecord {
 }
 
 impl IdentityRecord {
+    /// The status that applies to this identity. A module has none of its own: it has that of its device, which
+    /// `read_device` reads, and is disabled if the device is gone.
+    ///
+    /// # Errors
+    /// The error of `read_device`.
+    pub fn effective_status<E>(
+        &self,
+        read_device: impl FnOnce(&Identity) -> Result<Option<IdentityRecord>, E>,
+    ) -> Result<Status, E> {
+        if !self.identity.is_module() {
+            return Ok(self.status);
+        }
+        let device = read_device(&Identity::device(self.identity.device.clone()))?;
+        Ok(device.map_or(Status::Disabled, |device| device.status))
+    }
+
     /// The newest stored layout. Version 1 had no model id.
     pub const VERSION: u8 = 2;
 

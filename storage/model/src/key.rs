@@ -30,8 +30,8 @@ pub enum InvalidKey {
 
 /// A shared secret of 16 to 64 bytes, written as base64. Never shown by `Debug`.
 ///
-/// Equality tells whether a stored key changed; to check a signature use [`Self::verify`], which takes
-/// the same time whatever differs.
+/// Equality tells whether a stored key changed; to check a signature use [`Self::verify`], which runs in
+/// constant time.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SymmetricKey(Vec<u8>);
 
@@ -70,7 +70,7 @@ impl SymmetricKey {
         &self.0
     }
 
-    /// What tells this key from others.
+    /// A fingerprint that identifies this key.
     pub fn fingerprint(&self) -> KeyFingerprint {
         let hash = digest::digest(&digest::SHA256, &self.0);
         let mut fingerprint = [0; 8];
@@ -105,6 +105,12 @@ impl SymmetricKey {
 
     fn hmac(&self) -> hmac::Key {
         hmac::Key::new(hmac::HMAC_SHA256, &self.0)
+    }
+}
+
+impl From<[u8; 32]> for SymmetricKey {
+    fn from(bytes: [u8; 32]) -> Self {
+        Self(bytes.to_vec())
     }
 }
 
@@ -150,7 +156,7 @@ impl SymmetricKeys {
     }
 }
 
-/// Tells keys apart without being one: the first bytes of a key's SHA-256.
+/// Identifies a key without revealing it: the first bytes of its SHA-256.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub struct KeyFingerprint([u8; 8]);
 

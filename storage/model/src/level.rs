@@ -12,6 +12,7 @@ use std::fmt;
 /// |---|---|
 /// | 1 | everything that the first release knows |
 /// | 2 | the meta state holds the level; entries of partitions carry it as their version; numbers of events may have gaps |
+/// | 3 | further hubs, their certificates, and the cluster key |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -22,8 +23,10 @@ pub struct Level(pub u8);
 impl Level {
     /// Of the first release, and of a cluster that never said another one.
     pub const FIRST: Self = Self(1);
+    /// The first level with several hubs in a cluster.
+    pub const HUBS: Self = Self(3);
     /// The highest that this release knows.
-    pub const NEWEST: Self = Self(2);
+    pub const NEWEST: Self = Self::HUBS;
 }
 
 impl Default for Level {

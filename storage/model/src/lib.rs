@@ -7,19 +7,19 @@
 //! |---|---|
 //! | [`id`] | device, module, hub, node, unit and partition ids, and the counters that fence ghosts |
 //! | [`time`], [`etag`], [`sequence`] | timestamps, entity tags and preconditions, event positions |
-//! | [`event`] | what a device said, and the record that is replicated, stored and read as the same bytes |
-//! | [`channel`] | what a device has subscribed to |
+//! | [`event`] | an event's content, and the record that is replicated, stored and read as the same bytes |
+//! | [`channel`] | a device's subscriptions |
 //! | [`identity`], [`key`] | the identity registry's record and its credentials |
 //! | [`exact`] | whole numbers in JSON text that would lose digits |
 //! | [`twin`] | tags, desired and reported properties: documents, patches, their encoding and JSON |
 //! | [`permission`], [`policy`] | shared access policies |
 //! | [`queue`] | cloud-to-device messages: their life, dead letters and feedback |
-//! | [`x509`], [`grant`] | client certificates, the authorities behind them, and what a session rests on |
+//! | [`x509`], [`grant`] | client certificates, the authorities behind them, and a session's authorization |
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
 //! | [`partition_hash`] | which partition a device lives in |
 //! | [`error_code`], [`limits`] | the numbers of the service contract |
-//! | [`configuration`], [`byte_size`], [`duration`] | what an operator decides about a hub, and how it is written |
+//! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
 //! | [`text`] | files, pipes and pasted values as people and programs save them |
 //! | [`nearest`] | the name that was meant by a mistyped one |
 //! | [`codec`], [`level`] | the one way in and out of versioned bincode, and what releases have in common |
@@ -30,6 +30,7 @@ pub mod codec;
 pub mod configuration;
 pub mod connection_string;
 pub mod duration;
+mod edge_scope;
 pub mod error_code;
 pub mod etag;
 pub mod event;

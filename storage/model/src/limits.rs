@@ -54,16 +54,18 @@ pub const MAX_CHAIN_BYTES: usize = 64 * 1024;
 /// The unit in which messages are metered, in bytes.
 pub const METER_BLOCK_BYTES: usize = 4096;
 /// Partitions of a hub that does not say how many.
-pub const DEFAULT_PARTITIONS: u16 = 16;
+pub const DEFAULT_PARTITIONS: u16 = 4;
 /// Partitions of a hub.
 pub const MAX_PARTITIONS: u16 = 128;
+/// Copies of a partition, at most.
+pub const MAX_REPLICATION: u8 = 7;
 /// Characters of a consumer group's name (Event Hubs quotas).
 pub const MAX_CONSUMER_GROUP_CHARS: usize = 50;
 /// The consumer group that every hub has; names of groups are compared without case.
 pub const DEFAULT_CONSUMER_GROUP: &str = "$Default";
 /// The shortest time for which a hub can keep its events, in seconds. Ours.
 pub const MIN_RETENTION_SECONDS: u64 = 60;
-/// The fewest bytes of events that a partition can be told to keep. Ours.
+/// The smallest configurable retention size of a partition, in bytes. Roost's own limit.
 pub const MIN_RETENTION_BYTES: u64 = 16 * 1024 * 1024;
 /// The longest message limit an operator can set, in bytes: a record must fit into a log entry.
 pub const MAX_CONFIGURABLE_MESSAGE_BYTES: usize = 4 * 1024 * 1024;
@@ -96,7 +98,7 @@ pub const DEVICEBOUND_LOCK_RANGE: (u32, u32) = (1, 300);
 pub const DEFAULT_DELIVERY_COUNT: u8 = 10;
 /// How long a message waits unless set otherwise, in seconds.
 pub const DEFAULT_DEVICEBOUND_TTL_SECONDS: u32 = 3600;
-/// The longest that a message can be told to wait, in seconds.
+/// The longest time to live of a message, in seconds.
 pub const MAX_DEVICEBOUND_TTL_SECONDS: u32 = 2 * 24 * 3600;
 /// Records of feedback that one message carries.
 pub const FEEDBACK_BATCH_RECORDS: usize = 64;
@@ -140,10 +142,13 @@ pub const MAX_QUERY_COLUMNS: usize = 100;
 pub const MAX_QUERY_KEYS: usize = 8;
 /// Texts are put in order by this many bytes: a row's place must fit into a continuation token.
 pub const QUERY_ORDER_BYTES: usize = 256;
+/// JSON of the columns in one row of a query's answer, in bytes. Without it, a query that selects a large section many
+/// times would multiply a twin by [`MAX_QUERY_COLUMNS`].
+pub const MAX_QUERY_ROW_BYTES: usize = 4 * 1024 * 1024;
 /// Groups of a query's answer.
 pub const MAX_QUERY_GROUPS: usize = 10_000;
-/// Bytes of a query's groups, all together: what they are grouped by and their aggregates. A node has to be
-/// able to send them to another one.
+/// Bytes of a query's groups, all together: their keys and their aggregates. A node has to be able to send
+/// them to another one.
 pub const MAX_QUERY_GROUP_BYTES: usize = 8 * 1024 * 1024;
 /// Bytes of a path that is indexed.
 pub const MAX_INDEX_PATH_BYTES: usize = 512;

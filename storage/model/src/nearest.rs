@@ -1,5 +1,5 @@
-//! The name that was meant by one that nothing has: a suggestion for whoever mistyped a setting, a member of a
-//! document, a parameter or a field of a twin.
+//! Suggests the nearest known name for a mistyped setting, member of a document, parameter or field of a
+//! twin.
 //!
 //! Letter case and signs make no difference: `device_id`, `Device-ID` and `deviceId` are one name.
 
@@ -11,8 +11,8 @@ const FAR: usize = 3;
 /// How far a name may be from the one that was meant. The more else it could stand for, the closer it has to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
-    /// Mistyped, by a third of its letters at most. For names that may be right elsewhere: who asks for `region` in a
-    /// twin wants a tag, not `version`.
+    /// Mistyped, by a third of its letters at most. For names that may be right elsewhere: `region` in a
+    /// query of twins means a tag, not `version`.
     Mistyped,
     /// Or with another word before it: `deviceId` is `id` in an import.
     Qualified,

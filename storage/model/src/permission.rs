@@ -1,4 +1,4 @@
-//! What a shared access policy allows.
+//! The permissions of a shared access policy.
 
 use std::fmt;
 use std::ops::BitOr;

@@ -36,7 +36,7 @@ impl KeySlot {
     }
 }
 
-/// A named pair of keys and what tokens signed with either of them may do.
+/// A named pair of keys, and the permissions of tokens signed with either.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SharedAccessPolicy {
     /// `skn` of tokens, `SharedAccessKeyName` of connection strings.
@@ -60,7 +60,7 @@ impl SharedAccessPolicy {
         }
     }
 
-    /// Changes with whatever changes of the policy; tells nothing of its keys.
+    /// An entity tag that changes with every change of the policy and reveals nothing of its keys.
     pub fn etag(&self) -> ETag {
         let digest = digest::digest(&digest::SHA256, &codec::encode(1, self));
         let head = digest.as_ref().iter().take(8);

@@ -7,9 +7,9 @@
 //!                                        aggregate, order ◄────────┘
 //! ```
 //!
-//! A [`Query`] is the text as a tree; printing it gives text that parses to the same tree. A [`Program`]
-//! is that tree made ready for a million rows: every distinct path has a number (a [`Slot`]), and whoever
-//! holds the rows says what stands there. Nothing here knows how a row is stored.
+//! A [`Query`] is the text as a tree; printing it gives text that parses to the same tree. A [`Program`] is
+//! that tree made ready for a million rows: every distinct path has a number (a [`Slot`]), and the caller
+//! supplies each row's value for it. Nothing here knows how a row is stored.
 //!
 //! Source: IoT Hub developer guide, "IoT Hub query language for device and module twins, jobs, and message
 //! routing". Beyond it: `ORDER BY`, `LIKE`, `TOP`, several `GROUP BY` paths and the `IS_…` functions.

@@ -1,4 +1,4 @@
-//! Cloud-to-device messages: what waits for a device, who holds it, and what became of it.
+//! Cloud-to-device messages: queues, locks and outcomes.
 //!
 //! ```text
 //!        enqueue                  lock                       complete
@@ -21,14 +21,16 @@ mod lock;
 mod lock_token;
 mod message;
 mod settlement;
+mod status;
 
 pub use acknowledge::Acknowledge;
-pub use dead_letter::{DeadLetter, DeadLetterReason};
-pub use feedback::{BatchFate, FeedbackBatch, FeedbackRecord, FeedbackStatus};
+pub use dead_letter::DeadLetter;
+pub use feedback::{BatchFate, FeedbackBatch, FeedbackRecord};
 pub use lock::Lock;
 pub use lock_token::{InvalidLockToken, LockToken};
 pub use message::{Availability, QueuedMessage};
 pub use settlement::{Fate, LockLost, Settlement};
+pub use status::{DeadLetterReason, FeedbackStatus};
 
 #[cfg(test)]
 mod tests;

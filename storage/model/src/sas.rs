@@ -18,7 +18,8 @@ use crate::time::Timestamp;
 
 const SCHEME: &str = "SharedAccessSignature";
 
-/// What `encodeURIComponent` leaves alone, less what it leaves alone only for history's sake.
+/// The characters to percent-encode: those of `encodeURIComponent`, and those that it exempts only for
+/// historical reasons.
 const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -89,13 +90,18 @@ impl SasToken {
         self.policy.as_deref()
     }
 
-    /// What the token is for: the path behind the host, decoded, by segments.
+    /// The host in the token's resource, as it was written.
+    pub fn host(&self) -> &str {
+        &self.resource.host
+    }
+
+    /// The token's resource: the path behind the host, decoded, by segments.
     pub fn path(&self) -> &[String] {
         &self.resource.segments
     }
 
-    /// The id at a place in that path. One that was encoded twice, as .NET's device SDK does it, is taken for
-    /// what it was before.
+    /// The id at a place in that path. One that was encoded twice, as .NET's device SDK does it, is decoded
+    /// twice.
     pub fn id_at(&self, place: usize) -> Cow<'_, str> {
         let segment = self.resource.segments.get(place);
         segment.map_or(Cow::Borrowed(""), |segment| decode_again(segment))
@@ -196,7 +202,7 @@ fn parse_expiry(text: &str) -> Result<Timestamp, SasError> {
 /// How Event Hubs clients begin their resources: Python and JavaScript, Java, .NET.
 const EVENT_HUBS: [&str; 3] = ["sb", "amqp", "amqps"];
 
-/// What a token is for, taken apart.
+/// The parsed resource of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Resource {
     host: String,

@@ -35,7 +35,7 @@ pub struct InvalidTimestamp;
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// What has not happened yet. Smaller than any real moment.
+    /// The time of something that has not happened. Smaller than any real moment.
     pub const NEVER: Self = Self(0);
     /// Later than any moment.
     pub const MAX: Self = Self(u64::MAX);
@@ -105,7 +105,7 @@ impl Timestamp {
     /// Reads `YYYY-MM-DDThh:mm:ss[.fraction][Z|±hh:mm]`. No zone means UTC (SDKs leave it out), digits
     /// past the millisecond are dropped, and year 1 is [`Self::NEVER`].
     ///
-    /// Refused: other moments before 1970, and what is no date.
+    /// Refused: other moments before 1970, and text that is not a date.
     pub fn parse_iso(text: &str) -> Result<Self, InvalidTimestamp> {
         let (date, rest) = text.split_at_checked(10).ok_or(InvalidTimestamp)?;
         let rest = rest.strip_prefix(['T', 't', ' ']).ok_or(InvalidTimestamp)?;
@@ -160,7 +160,7 @@ fn numbers<const N: usize>(
     }
 }
 
-/// Milliseconds of an optional `.digits`, and what follows it.
+/// Milliseconds of an optional `.digits`, and the remaining text.
 fn parse_fraction(text: &str) -> Result<(u16, &str), InvalidTimestamp> {
     let Some(rest) = text.strip_prefix('.') else {
         return Ok((0, text));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_moment_is_refused() {
+    fn an_invalid_timestamp_is_refused() {
         let bad = [
             "",
             "2026-11-21",

@@ -35,6 +35,7 @@ mod patch;
 mod restore;
 mod rules;
 mod size;
+mod stamp;
 mod unchanged;
 mod update;
 mod value;
@@ -45,11 +46,12 @@ pub use json::{ChangeNotice, DesiredNotice, DeviceTwin, Metadata, SectionJson, T
 pub use patch::Patch;
 pub use restore::StoredSection;
 pub use rules::TwinViolation;
+pub use stamp::Stamp;
 pub use update::{
     SectionChange, TwinLimits, TwinTooLarge, TwinUpdate, TwinUpdateError, UpdatedTwin,
 };
 pub use value::{Object, Value};
-pub use view::{ArrayRef, Entry, ObjectRef, Stamp, ValueRef};
+pub use view::{ArrayRef, Entry, ObjectRef, ValueRef};
 
 #[cfg(test)]
 mod tests;

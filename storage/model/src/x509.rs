@@ -1,4 +1,4 @@
-//! X.509: what a device's certificate says, and whether an authority of the hub stands behind it.
+//! X.509: parsing a device's certificate, and validating it against the hub's authorities.
 //!
 //! ```text
 //!  chain from TLS ─► CertificateFacts ─► thumbprint known to the identity   (selfSigned)
@@ -16,16 +16,15 @@ mod facts;
 mod older;
 mod path_error;
 mod pem;
-mod revocation;
 mod subject_key;
 mod trust;
 
+pub use authority::revocation::{InvalidRevocationList, RevocationList};
 pub use authority::{CertificateAuthority, InvalidAuthority, is_within_authority};
 pub use chain::{CertificateChain, InvalidChain};
 pub use error::CertificateError;
 pub use facts::{CertificateFacts, thumbprints};
 pub use pem::{InvalidPem, certificate_from, certificates_from, crl_from};
-pub use revocation::{InvalidRevocationList, RevocationList};
 pub use subject_key::SubjectKey;
 pub use trust::{AuthorityGrant, IssuedCertificate, TrustStore, Trusted};
 

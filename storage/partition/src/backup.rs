@@ -20,6 +20,7 @@ use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
 use crate::table::{self, EVENT, IDENTITY, OF_A_BACKUP, PARTITION, TWIN, event};
+use crate::unit;
 
 /// How far a partition's share of a backup has been read.
 #[derive(Debug)]
@@ -41,7 +42,7 @@ pub struct BackupRow {
     value: Bytes,
 }
 
-/// What a backup holds.
+/// The numbers of items in a backup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BackupCounts {
     pub devices: u64,
@@ -206,6 +207,7 @@ impl BackupRow {
         store: &StateStore,
         group: GroupId,
     ) -> Result<(), PartitionError> {
+        unit::ensure_event_shard(store, group)?;
         let prefix = Rows::current(store, group)?.prefix;
         let mut batch = Batch::default();
         for row in rows {

@@ -25,7 +25,7 @@ const HEADER: usize = 10;
 const CHECKSUM: usize = 8;
 const ROW_HEADER: usize = 9;
 
-/// What a chunk holds.
+/// The content of a chunk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Content {
     Rows(Bytes),

@@ -1,12 +1,14 @@
-//! What stands in a partition's log.
+//! The commands in a partition's log.
+
+mod dispatch;
 
 use bytes::Bytes;
 use roost_model::{CodecError, Level, Timestamp, codec};
 
 use crate::hub_events::HubEvents;
 use crate::op::{
-    AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint, DeleteIdentity, Detach,
-    PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SetCheckpoint, Subscribe,
+    self, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint, DeleteIdentity,
+    Detach, PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SetCheckpoint, Subscribe,
     TrimEvents, UpdateIdentity, UpdateTwin,
 };
 
@@ -17,7 +19,7 @@ pub struct Envelope {
     pub at: Timestamp,
     /// Applied in this order, all in one write.
     pub commands: Vec<Command>,
-    /// What the hub itself says in the event stream about what the commands do; nothing without.
+    /// The events that the hub emits for these commands; `None` emits none.
     pub hub: Option<HubEvents>,
 }
 
@@ -26,7 +28,7 @@ pub struct Envelope {
 pub enum Command {
     /// Adds a device or module.
     CreateIdentity(Box<CreateIdentity>),
-    /// Replaces what the owner may change of an identity.
+    /// Replaces the writable fields of an identity.
     UpdateIdentity(Box<UpdateIdentity>),
     /// Removes a device with its modules, or a module.
     DeleteIdentity(DeleteIdentity),
@@ -34,7 +36,7 @@ pub enum Command {
     Attach(Box<Attach>),
     /// Ends a session.
     Detach(Detach),
-    /// Stores what devices said.
+    /// Stores device events.
     AppendEvents(AppendEvents),
     /// Remembers how far a consumer group has read.
     SetCheckpoint(SetCheckpoint),
@@ -42,17 +44,17 @@ pub enum Command {
     DeleteCheckpoint(DeleteCheckpoint),
     /// Gives up the oldest events.
     TrimEvents(TrimEvents),
-    /// Notes what a device has subscribed to.
+    /// Notes a device's subscriptions.
     Subscribe(Subscribe),
-    /// Changes what the back end may change of a twin.
+    /// Changes a twin's tags and desired properties.
     UpdateTwin(Box<UpdateTwin>),
-    /// Changes what a device reports.
+    /// Changes a twin's reported properties.
     ReportTwin(Box<ReportTwin>),
     /// Changes queues of cloud-to-device messages, or feedback about them.
     Queue(QueueCommand),
     /// Replaces or swaps an identity's keys.
     RegenerateKeys(Box<RegenerateKeys>),
-    /// Adds an identity, or replaces what its owner may change of it.
+    /// Adds an identity, or replaces its writable fields.
     PutIdentity(Box<PutIdentity>),
     /// Takes more twins into an index.
     BuildIndex(Box<BuildIndex>),
@@ -131,7 +133,32 @@ from_operation! {
     Subscribe,
     UpdateTwin in Box,
     ReportTwin in Box,
-    BuildIndex in Box, PutIdentity in Box, RegenerateKeys in Box, Renew in Box,
+    BuildIndex in Box,
+    PutIdentity in Box,
+    RegenerateKeys in Box,
+    Renew in Box,
+}
+
+macro_rules! from_queue_operation {
+    ($($operation:ident => $variant:ident),* $(,)?) => {
+        $(impl From<op::$operation> for Command {
+            fn from(operation: op::$operation) -> Self {
+                Self::Queue(QueueCommand::$variant(operation))
+            }
+        })*
+    };
+}
+
+from_queue_operation! {
+    EnqueueMessage => Enqueue,
+    LockMessages => Lock,
+    SettleMessage => Settle,
+    SweepQueues => Sweep,
+    PurgeQueue => Purge,
+    DeleteDeadLetters => DeleteDeadLetters,
+    ResubmitDeadLetter => Resubmit,
+    LockFeedback => LockFeedback,
+    SettleFeedback => SettleFeedback,
 }
 
 #[cfg(test)]

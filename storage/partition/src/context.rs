@@ -1,4 +1,4 @@
-//! What operations work on while entries are applied.
+//! The state that operations work on while entries are applied.
 
 mod announcements;
 mod events;
@@ -14,11 +14,11 @@ use bytes::BytesMut;
 use parking_lot::RwLock;
 use roost_model::{SequenceNumber, Timestamp};
 
+use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
 use crate::hub_events::HubEvents;
 use crate::index::Catalog;
 use crate::metrics::Tally;
-use crate::recent::RecentChange;
 use crate::rejection::Rejection;
 use crate::sessions::Sessions;
 use crate::settings::Cadence;
@@ -32,15 +32,15 @@ use crate::transaction::Transaction;
 pub(crate) struct Context<'a> {
     /// The envelope's time.
     pub(crate) at: Timestamp,
-    /// What the hub says of itself, as the envelope has it.
+    /// The envelope's settings for the hub's own events.
     pub(crate) hub: Option<HubEvents>,
     pub(crate) row: PartitionRow,
     pub(crate) tx: Transaction<'a>,
     pub(crate) sessions: &'a RwLock<Sessions>,
     pub(crate) tally: Tally,
     pub(crate) catalog: Arc<Catalog>,
-    /// What devices want to be told.
-    pub(crate) recent: Vec<RecentChange>,
+    /// Changes of desired properties for subscribed devices.
+    pub(crate) desired_changes: Vec<BufferedChange>,
     cadence: Cadence,
     /// First events of the batches, and marks, that this apply writes: the store does not show
     /// them yet. Ascending.
@@ -51,7 +51,7 @@ pub(crate) struct Context<'a> {
     announced_count: u32,
 }
 
-/// Why an operation came to nothing.
+/// The reason why an operation did not complete.
 #[derive(Debug)]
 pub(crate) enum Stop {
     /// Refused, by every replica alike. The operation changed nothing.
@@ -76,7 +76,7 @@ impl<'a> Context<'a> {
             sessions,
             tally: Tally::default(),
             catalog,
-            recent: Vec::new(),
+            desired_changes: Vec::new(),
             cadence,
             new_batches: Vec::new(),
             new_marks: Vec::new(),

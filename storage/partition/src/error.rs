@@ -17,7 +17,7 @@ pub enum PartitionError {
     Command {
         /// Which entry.
         position: Position,
-        /// What is wrong with it.
+        /// The cause.
         error: CodecError,
     },
     /// The records of an append are not what the command says.
@@ -36,10 +36,10 @@ pub enum PartitionError {
     Row {
         /// The table's name.
         table: &'static str,
-        /// What is wrong with it.
+        /// The cause.
         error: String,
     },
-    /// An event that must be there is not.
+    /// A retained event is missing from the store.
     #[error("the event at {0} is missing")]
     EventMissing(SequenceNumber),
     /// The data belongs to another partition.
@@ -53,12 +53,12 @@ pub enum PartitionError {
     /// An earlier apply failed half way.
     #[error("the replica has stopped after an earlier error")]
     Stopped,
-    /// A snapshot stream is not what an export gave.
+    /// A snapshot stream is invalid.
     #[error("snapshot: {0}")]
     Snapshot(#[from] SnapshotError),
 }
 
-/// What is wrong with a snapshot stream.
+/// An error in a snapshot stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// A chunk is shorter than it says.
@@ -93,7 +93,7 @@ pub enum SnapshotError {
     /// More came after the last chunk.
     #[error("the stream goes on after its end")]
     AfterEnd,
-    /// The snapshot is older than what the replica has.
+    /// The snapshot is older than the replica's state.
     #[error("the snapshot is older than the replica")]
     Stale,
 }

@@ -8,8 +8,8 @@ use roost_model::PartitionId;
 
 use crate::chunk::{self, Sequence};
 use crate::error::PartitionError;
-use crate::moment::Moment;
 use crate::position::Applied;
+use crate::read_view::ReadView;
 use crate::shared::{ExportGuard, Shared};
 use crate::table::rows::Rows;
 
@@ -17,10 +17,10 @@ use crate::table::rows::Rows;
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// A consistent view of a partition, as a stream of chunks. Holds one chunk in memory at a time; while it
-/// lives, the disk keeps what it shows.
+/// lives, its rows stay on disk.
 #[derive(Debug)]
 pub struct Export {
-    moment: Moment,
+    view: ReadView,
     tables: &'static [TableId],
     sequence: Sequence,
     rows: u64,
@@ -48,13 +48,13 @@ impl Export {
         tables: &'static [TableId],
     ) -> Result<Self, PartitionError> {
         let guard = shared.export_guard();
-        let moment = Moment::new(rows.store.view(), rows.prefix, partition)?;
+        let view = ReadView::new(rows.store.view(), rows.prefix, partition)?;
         let at = Place::Rows {
             table: 0,
             from: Vec::new(),
         };
         Ok(Self {
-            moment,
+            view,
             tables,
             sequence: Sequence::default(),
             rows: 0,
@@ -65,7 +65,7 @@ impl Export {
 
     /// The position and membership that the view stands for.
     pub fn applied(&self) -> &Applied {
-        self.moment.applied()
+        self.view.applied()
     }
 
     /// The next chunk, about 256 KiB; `None` after the last. Reads the disk.
@@ -88,7 +88,7 @@ impl Export {
             };
             let mut next = Vec::new();
             let mut rows = 0;
-            let finished = self.moment.walk(*table, from, |tail, value| {
+            let finished = self.view.walk(*table, from, |tail, value| {
                 if content.len() >= CHUNK_BYTES {
                     next = tail.to_vec();
                     return false;
@@ -102,7 +102,7 @@ impl Export {
                 let from = self
                     .tables
                     .get(number + 1)
-                    .map(|t| self.moment.first_tail(*t));
+                    .map(|t| self.view.first_tail(*t));
                 Place::Rows {
                     table: number + 1,
                     from: from.unwrap_or_default(),

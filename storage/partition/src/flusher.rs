@@ -1,4 +1,4 @@
-//! Making durable what was applied.
+//! Flushes applied entries to disk.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ impl Flusher {
     /// Makes everything applied so far durable, in all tables; gives the last entry that is certain
     /// to survive a crash, up to which the log may be purged.
     ///
-    /// Then gives the disk back what many trimmed events take up. Their rows are deleted, but files go only when
+    /// Then compacts trimmed events if there are many. Their rows are deleted, but files go only when
     /// compactions come by, which on a quiet hub is never.
     ///
     /// # Errors
@@ -33,7 +33,7 @@ impl Flusher {
     pub fn flush(&self) -> Result<Option<Position>, PartitionError> {
         let before = self.shared.published();
         self.store.flush()?;
-        if self.shared.owes_room(&before.row) {
+        if self.shared.needs_compaction(&before.row) {
             let key = |at| before.prefix.key(&table::event::tail(at));
             let (from, to) = (key(SequenceNumber::FIRST), key(before.row.begin));
             self.store.compact(EVENT, &from, &to)?;

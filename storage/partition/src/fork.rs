@@ -1,7 +1,7 @@
 //! A copy of a partition that goes on in a new cluster, after a restore or a rescue.
 //!
-//! The old cluster may have gone further than the copy, and clients remember what it told them. So every counter that
-//! they compare jumps ahead:
+//! The old cluster may have gone further than the copy, and clients remember its answers. So every counter
+//! that they compare jumps ahead:
 //!
 //! | counter | without the jump |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What the hub itself says in the event stream.
+//! The events that the hub itself emits.
 
 use roost_model::{EventSources, HubName, MessageSource};
 

@@ -116,7 +116,7 @@ impl Import {
         Ok(())
     }
 
-    /// What the received rows say about themselves; complete after [`Import::finish`].
+    /// The position and membership in the received rows; complete after [`Import::finish`].
     pub fn applied(&self) -> &Applied {
         &self.applied
     }

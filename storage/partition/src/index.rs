@@ -1,8 +1,8 @@
 //! Indexes over twins: which identities may have a value at a path.
 //!
 //! Queries decide which paths are worth one. An index is built in steps through the log and kept up with
-//! every twin that is written, so all replicas hold the same. Its rows name candidates only, by a digest
-//! of the value: whoever uses them looks at the twins again.
+//! every twin that is written, so all replicas hold the same. Its rows name candidates only, by a digest of
+//! the value: a query checks each candidate's twin.
 //!
 //! ```text
 //! tail  0                                                            Catalog

@@ -1,4 +1,4 @@
-//! What must hold of a partition at all times. For tests and simulations; reads every row.
+//! The invariants of a partition. For tests and simulations; reads every row.
 
 mod counters;
 mod events;
@@ -17,7 +17,7 @@ use crate::reader::Reader;
 pub struct Violation {
     /// Which rule was broken.
     pub rule: &'static str,
-    /// By what.
+    /// The details of the violation.
     pub detail: String,
 }
 

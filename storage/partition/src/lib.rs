@@ -1,11 +1,11 @@
 //! The replicated state machine of one partition: registry, sessions, event stream, checkpoints, and
 //! the queues of cloud-to-device messages.
 //!
-//! Committed log entries go in through [`Partition::apply`], in order; what they come to is an
-//! [`Outcome`] for each command. Applying is synchronous and deterministic: no clock, no randomness, no
-//! order that a hash map chose. Time comes with the [`Envelope`], keys and limits with the commands. So
-//! every replica holds the same rows at the same position, however it got there: by applying, by
-//! re-applying after a crash, or by taking in a snapshot.
+//! Committed log entries go in through [`Partition::apply`], in order; the result is an [`Outcome`] for each
+//! command. Applying is synchronous and deterministic: no clock, no randomness, no order that a hash map
+//! chose. Time comes with the [`Envelope`], keys and limits with the commands. So every replica holds the
+//! same rows at the same position, however it got there: by applying, by re-applying after a crash, or by
+//! taking in a snapshot.
 //!
 //! ```text
 //!  op/*        one command each: inputs, rules, answer
@@ -16,15 +16,19 @@
 //!  export ─► chunks ─► import     a replica's rows, for another one
 //!  backup      the same for a file, and back; fork: a copy that goes on in a new cluster
 //!  table/*     one kind of row each; the registry of keys
+//!  unit        the data of a whole hub: its shard of the events, its removal
 //!  invariant   what must hold at all times
 //! ```
 //!
-//! Writes are not synced: the log is. [`Flusher::flush`] tells up to where the log is no longer needed.
+//! Writes are not synced: the log is. [`Flusher::flush`] returns the watermark up to which the log may be
+//! purged.
 
 mod backup;
 mod chunk;
 mod command;
 mod context;
+mod desired_change;
+mod desired_change_buffer;
 mod digest;
 mod error;
 mod export;
@@ -33,18 +37,19 @@ mod fork;
 mod hub_events;
 mod import;
 mod index;
+mod index_waiters;
 pub mod invariant;
-mod lookout;
 pub mod metrics;
-mod moment;
 mod op;
 mod outcome;
 mod partition;
 mod position;
 mod query;
+mod queue_limits;
+mod read_view;
 mod reader;
-mod recent;
 mod rejection;
+mod released;
 pub mod retention;
 mod session;
 mod sessions;
@@ -52,6 +57,7 @@ mod settings;
 mod shared;
 mod table;
 mod transaction;
+mod unit;
 mod will;
 
 #[cfg(test)]
@@ -59,6 +65,7 @@ mod tests;
 
 pub use backup::{BackupCounts, BackupRow, PartitionBackup};
 pub use command::{Command, Envelope};
+pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
 pub use export::Export;
 pub use flusher::Flusher;
@@ -67,28 +74,32 @@ pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
 pub use op::{
-    AppendEvents, AppendRejection, Appended, Attach, Attached, BuildIndex, Checkpoint,
-    CreateIdentity, DeleteCheckpoint, DeleteDeadLetters, DeleteIdentity, Deleted, DesiredChange,
-    Detach, Detached, EdgeKeys, EnqueueMessage, Enqueued, Hold, ImportedTwin, IndexStep,
-    LockFeedback, LockMessages, Locked, NewIdentity, PurgeQueue, Purged, PutIdentity, PutMode,
-    QueueCommand, QueueLimits, QueueOutcome, RegenerateKeys, RegistryLimits, Renew, Renewed,
-    ReportTwin, ResubmitDeadLetter, SetCheckpoint, SettleFeedback, SettleMessage, Subscribe,
-    Subscribed, SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin,
-    Updated, WhichKey,
+    AppendEvents, Appended, Attach, Attached, BuildIndex, CreateIdentity, DeleteCheckpoint,
+    DeleteDeadLetters, DeleteIdentity, Deleted, Detach, Detached, EdgeKeys, EnqueueMessage,
+    Enqueued, Hold, ImportedTwin, IndexStep, LockFeedback, LockMessages, Locked, NewIdentity,
+    PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome, RegenerateKeys,
+    RegistryLimits, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SetCheckpoint, SettleFeedback,
+    SettleMessage, Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated,
+    UpdateIdentity, UpdateTwin, Updated, WhichKey,
 };
-pub use outcome::{Answer, EndedSession, Outcome};
+pub use outcome::{Answer, Outcome};
 pub use partition::Partition;
 pub use position::{Applied, Payload, Position};
 pub use query::{
     GroupRow, QueryFailure, QueryPart, QueryPlan, QueryRow, QueryRun, QuerySlice, SortPlace,
 };
+pub use queue_limits::QueueLimits;
 pub use reader::{
-    EventBounds, KeptLetter, QueueStatistics, Reader, RegistryRow, RegistryView, Statistics,
+    DeadLetterView, EventBounds, QueueStatistics, Reader, RegistryRow, RegistryView, Statistics,
     WaitingMessage,
 };
-pub use rejection::Rejection;
+pub use rejection::{AppendRejection, Rejection};
+#[expect(deprecated, reason = "released names stay available")]
+pub use released::KeptLetter;
 pub use roost_model::DetachReason;
-pub use session::SessionState;
+pub use session::{EndedSession, SessionState};
 pub use settings::{AppendHook, Cadence, PartitionSettings};
+pub use table::checkpoint::Checkpoint;
 pub use table::{META_TABLE, tables};
+pub use unit::{destroy_unit, stored_units};
 pub use will::Will;

@@ -1,4 +1,4 @@
-//! What a node counts while it applies. Of all partitions together.
+//! Metrics of applying entries, over all partitions of a node.
 
 use metrics::{counter, describe_counter};
 
@@ -13,7 +13,7 @@ const COMPLETED: &str = "roost_partition_messages_completed_total";
 const DEAD_LETTERED: &str = "roost_partition_messages_dead_lettered_total";
 const FEEDBACK_DROPPED: &str = "roost_partition_feedback_dropped_total";
 
-/// Tells the recorder what the names mean.
+/// Registers the descriptions of the metrics.
 pub fn describe() {
     describe_counter!(EVENTS, "events stored by replicas of this node");
     describe_counter!(BYTES, metrics::Unit::Bytes, "encoded records stored");

@@ -1,23 +1,24 @@
-//! What applying a command answers to its proposer.
+//! The results that applying commands returns to their proposer.
 
-use roost_model::{ConnectionEpoch, Identity, IdentityRecord, Incarnation, NodeId};
+use roost_model::IdentityRecord;
 
 use crate::op::{
-    Appended, Attached, Checkpoint, Deleted, Detached, IndexStep, QueueOutcome, Renewed,
-    Subscribed, Trimmed, TwinUpdated, Updated,
+    Appended, Attached, Deleted, Detached, IndexStep, QueueOutcome, Renewed, Subscribed, Trimmed,
+    TwinUpdated, Updated,
 };
 use crate::rejection::Rejection;
+use crate::table::checkpoint::Checkpoint;
 
 /// The outcomes of one entry's commands, in order. None for an entry without commands; the one
 /// outcome [`Outcome::Skipped`] for an entry that was applied before.
 pub type Answer = Vec<Outcome>;
 
-/// What a command came to.
+/// The result of a command.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// Of `CreateIdentity`, and of a `PutIdentity` of what was not there.
+    /// Of `CreateIdentity`, and of a `PutIdentity` of a new identity.
     Created(Box<IdentityRecord>),
-    /// Of `UpdateIdentity`, `RegenerateKeys`, and of a `PutIdentity` of what was there.
+    /// Of `UpdateIdentity`, `RegenerateKeys`, and of a `PutIdentity` of an existing identity.
     Updated(Box<Updated>),
     /// Of `DeleteIdentity`.
     Deleted(Box<Deleted>),
@@ -49,17 +50,4 @@ pub enum Outcome {
     Rejected(Rejection),
     /// The entry had been applied before.
     Skipped,
-}
-
-/// A session that is over: the node that holds its connection must cut it.
-#[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct EndedSession {
-    /// Whose it was.
-    pub identity: Identity,
-    /// Which of the identity's sessions.
-    pub epoch: ConnectionEpoch,
-    /// The node that holds the connection.
-    pub node: NodeId,
-    /// The start of that node in which the connection was made.
-    pub incarnation: Incarnation,
 }

@@ -30,9 +30,9 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::pointer;
 use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
+use crate::unit;
 
-/// A replica's state machine. Whoever owns it applies the log; everybody else reads through
-/// [`Partition::reader`].
+/// A replica's state machine. Its owner applies the log; other threads read through [`Partition::reader`].
 #[derive(Debug)]
 pub struct Partition {
     group: GroupId,
@@ -44,12 +44,12 @@ pub struct Partition {
     applied: Applied,
     catalog: Arc<Catalog>,
     shared: Arc<Shared>,
-    /// An apply failed: what is in memory is ahead of the store.
+    /// An apply failed, so the state in memory is ahead of the store.
     stopped: bool,
 }
 
 impl Partition {
-    /// Opens what the store holds of the group, or a new partition. The store must have been opened with
+    /// Opens the group's stored replica, or a new partition. The store must have been opened with
     /// [`crate::tables`].
     ///
     /// Reads the sessions, and the events since their rows were written.
@@ -62,6 +62,7 @@ impl Partition {
         id: PartitionId,
         settings: PartitionSettings,
     ) -> Result<Self, PartitionError> {
+        unit::ensure_event_shard(&store, group)?;
         let copy = pointer::read(&store, group)?;
         recovery::clear_other_copies(&store, group, copy)?;
         let rows = Rows {
@@ -93,12 +94,12 @@ impl Partition {
         &self.applied
     }
 
-    /// A handle that sees what has been applied; stays valid across [`Partition::adopt`].
+    /// A handle that reads the applied state; stays valid across [`Partition::adopt`].
     pub fn reader(&self) -> Reader {
         Reader::new(self.rows.store.clone(), self.id, Arc::clone(&self.shared))
     }
 
-    /// A handle that makes durable what has been applied.
+    /// A handle that makes the applied state durable.
     pub fn flusher(&self) -> Flusher {
         Flusher::new(self.rows.store.clone(), Arc::clone(&self.shared))
     }

@@ -15,7 +15,7 @@ pub struct Position {
     pub term: u64,
 }
 
-/// What an entry of the log carries.
+/// The payload of a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
     /// Nothing: marks the begin of a term.
@@ -26,7 +26,7 @@ pub enum Payload {
     Command(Bytes),
 }
 
-/// What a replica has taken in.
+/// The last entry and membership that a replica has applied.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Applied {
     /// The last applied entry; none before the first.

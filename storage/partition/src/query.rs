@@ -41,13 +41,13 @@ use plan::Plan;
 use row::Row;
 use sink::Sink;
 
-/// What rows are read from.
-pub(crate) struct Scene<'a> {
+/// The view and the sessions from which a query reads rows.
+pub(crate) struct RowSource<'a> {
     view: &'a View,
     prefix: Prefix,
     sessions: &'a RwLock<Sessions>,
-    /// The first trouble that reading a row's facts had.
-    trouble: RefCell<Option<PartitionError>>,
+    /// The first error from reading a row's facts.
+    first_error: RefCell<Option<PartitionError>>,
 }
 
 impl Reader {
@@ -55,30 +55,29 @@ impl Reader {
     /// after each row, and at its `false` the slice ends early.
     ///
     /// # Errors
-    /// A database error, damaged rows, and [`QueryFailure::TooManyGroups`].
+    /// A database error, damaged rows, [`QueryFailure::TooManyGroups`] and [`QueryFailure::RowTooLarge`].
     pub fn query(
         &self,
         program: &Program,
         slice: &QuerySlice,
         go_on: &dyn Fn() -> bool,
     ) -> Result<QueryRun, QueryFailure> {
-        if let Some(run) = self.counted(program, slice) {
+        if let Some(run) = self.answer_from_counters(program, slice) {
             return Ok(run);
         }
         let _guard = self.shared.export_guard();
-        // A failure that is no fault of the rows is an answer to whoever reads them.
-        let run =
-            self.read(
-                |rows, _| match run(rows, &self.shared.sessions, program, slice, go_on) {
-                    Err(QueryFailure::Partition(error)) => Err(error),
-                    other => Ok(other),
-                },
-            );
+        // A refusal of the query is passed through `read` as a result, not as a storage error.
+        let run = self.read(|rows, _| {
+            match run_slice(rows, &self.shared.sessions, program, slice, go_on) {
+                Err(QueryFailure::Partition(error)) => Err(error),
+                other => Ok(other),
+            }
+        });
         run.unwrap_or_else(|error| Err(error.into()))
     }
 
     /// Counts of all rows are kept, not counted.
-    fn counted(&self, program: &Program, slice: &QuerySlice) -> Option<QueryRun> {
+    fn answer_from_counters(&self, program: &Program, slice: &QuerySlice) -> Option<QueryRun> {
         let Output::Groups {
             keys, aggregates, ..
         } = &program.output
@@ -115,7 +114,7 @@ impl Reader {
     }
 }
 
-fn run(
+fn run_slice(
     rows: &Rows,
     sessions: &RwLock<Sessions>,
     program: &Program,
@@ -123,22 +122,22 @@ fn run(
     go_on: &dyn Fn() -> bool,
 ) -> Result<QueryRun, QueryFailure> {
     let view = rows.store.view();
-    let scene = Scene {
+    let source = RowSource {
         view: &view,
         prefix: rows.prefix,
         sessions,
-        trouble: RefCell::default(),
+        first_error: RefCell::default(),
     };
     let catalog = Catalog::read_at(&view, rows.prefix)?;
-    let plan = Plan::choose(&scene, program, &catalog)?;
+    let plan = Plan::choose(&source, program, &catalog)?;
     let mut sink = Sink::new(program, slice);
     let mut looked_at = 0;
     let mut next = None;
     let mut failure = None;
     let after = slice.after.as_deref();
-    candidates::walk(&scene, &plan, after, &mut |candidate: Candidate<'_>| {
+    candidates::walk(&source, &plan, after, &mut |candidate: Candidate<'_>| {
         looked_at += 1;
-        let stop = match take(&scene, program, &candidate, &mut sink) {
+        let stop = match evaluate_candidate(&source, program, &candidate, &mut sink) {
             Ok(ControlFlow::Continue(())) => !go_on(),
             Ok(ControlFlow::Break(())) => true,
             Err(error) => {
@@ -157,7 +156,7 @@ fn run(
         return Err(failure);
     }
     Ok(QueryRun {
-        part: sink.finish(&scene, program)?,
+        part: sink.finish(&source, program)?,
         next,
         looked_at,
         unindexed: plan.unindexed(program, &catalog),
@@ -167,23 +166,23 @@ fn run(
 }
 
 /// Looks at one candidate.
-fn take(
-    scene: &Scene<'_>,
+fn evaluate_candidate(
+    source: &RowSource<'_>,
     program: &Program,
     candidate: &Candidate<'_>,
     sink: &mut Sink<'_>,
 ) -> Result<ControlFlow<()>, QueryFailure> {
-    let row = Row::new(scene, candidate)?;
+    let row = Row::new(source, candidate)?;
     if row.is_module() != (program.source == Source::Modules) {
         return Ok(ControlFlow::Continue(()));
     }
     let kept = program.keeps(&|slot| row.value(program.lookup(*slot)));
     let flow = if kept {
-        sink.take(program, &row)?
+        sink.add_row(program, &row)?
     } else {
         ControlFlow::Continue(())
     };
-    match scene.trouble.take() {
+    match source.first_error.take() {
         None => Ok(flow),
         Some(error) => Err(error.into()),
     }

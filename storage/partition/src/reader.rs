@@ -1,8 +1,7 @@
-//! Reading what a replica has applied.
+//! Reads of a replica's applied state.
 //!
-//! A reader may be used while entries are applied, and across the adoption of a snapshot. What it sees is
-//! never older than what the caller has seen applied; whether that is the newest acknowledged state is
-//! the affair of the layer that leads.
+//! A reader may be used while entries are applied, and across the adoption of a snapshot. It sees at least
+//! every entry that the caller has seen applied; linearizable reads also need the cluster's read barrier.
 
 mod backup;
 mod checkpoints;
@@ -17,7 +16,7 @@ mod twins;
 
 pub use events::EventBounds;
 pub use identities::Statistics;
-pub use queues::{KeptLetter, QueueStatistics, WaitingMessage};
+pub use queues::{DeadLetterView, QueueStatistics, WaitingMessage};
 pub use registry_view::{RegistryRow, RegistryView};
 
 use std::sync::Arc;
@@ -28,8 +27,8 @@ use roost_model::PartitionId;
 
 use crate::error::PartitionError;
 use crate::index::{Catalog, IndexPath};
-use crate::moment::Moment;
 use crate::position::Position;
+use crate::read_view::ReadView;
 use crate::shared::{Published, Shared};
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
@@ -63,11 +62,11 @@ impl Reader {
     /// A database error, damaged rows.
     pub fn fingerprint(&self) -> Result<u64, PartitionError> {
         let _guard = self.shared.export_guard();
-        self.read(|rows, _| Moment::new(rows.store.view(), rows.prefix, self.id)?.fingerprint())
+        self.read(|rows, _| ReadView::new(rows.store.view(), rows.prefix, self.id)?.fingerprint())
     }
 
-    /// The same of the rows as the entry `index` left them, while others are applied behind it. Blocks until
-    /// the entry is there, for at most `patience`. `None` when it did not come, or was not the last one any more.
+    /// The fingerprint as of the entry `index`, while later entries are applied. Blocks for at most
+    /// `patience`. `None` on a timeout, or when later entries were applied already.
     ///
     /// # Errors
     /// A database error, damaged rows.
@@ -77,9 +76,12 @@ impl Reader {
         patience: Duration,
     ) -> Result<Option<u64>, PartitionError> {
         let _guard = self.shared.export_guard();
-        let now = || Moment::new(self.store.view(), self.shared.published().prefix, self.id);
-        let moment = self.shared.lookout.see(index, patience, now)?;
-        moment.map(|moment| moment.fingerprint()).transpose()
+        let now = || ReadView::new(self.store.view(), self.shared.published().prefix, self.id);
+        let view = self
+            .shared
+            .index_waiters
+            .wait_for_view(index, patience, now)?;
+        view.map(|view| view.fingerprint()).transpose()
     }
 
     /// The paths that have an index, built or not.

@@ -2,7 +2,7 @@
 
 use roost_model::{ErrorCode, TwinSection};
 
-/// A refusal that every replica comes to alike. Nothing was changed.
+/// A deterministic refusal of a command. Nothing was changed.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error, bincode::Encode, bincode::Decode,
 )]
@@ -28,7 +28,7 @@ pub enum Rejection {
     /// The device is disabled.
     #[error("the device is disabled")]
     Disabled,
-    /// The partition holds as many identities as the others leave of what the hub may have.
+    /// The partition has used up the part of the hub's identity quota that the other partitions leave.
     #[error("the hub holds as many identities as it may")]
     TooManyIdentities,
     /// The device has as many modules as it may.
@@ -75,8 +75,24 @@ pub enum Rejection {
     LockLost,
 }
 
+/// Why a record was refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
+pub enum AppendRejection {
+    /// Its session is not, or no longer, the identity's session.
+    Superseded,
+    /// Records of its session before it are missing.
+    OutOfOrder {
+        /// The number that the session's next record must have.
+        expected: u64,
+    },
+    /// Sent without a session by an identity that does not exist, or not in this generation.
+    UnknownIdentity,
+    /// Sent without a session by a disabled identity.
+    Disabled,
+}
+
 impl Rejection {
-    /// What the service's clients know it as.
+    /// The service's error code for this rejection.
     pub const fn code(self) -> ErrorCode {
         match self {
             Self::DeviceAlreadyExists => ErrorCode::DeviceAlreadyExists,

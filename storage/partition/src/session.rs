@@ -5,7 +5,6 @@ use roost_model::{
     IdentityRecord, Incarnation, KeyFingerprint, NodeId, Timestamp,
 };
 
-use crate::outcome::EndedSession;
 use crate::will::Will;
 
 /// The session of an identity: which connection may speak for it, and how far it has got.
@@ -21,13 +20,13 @@ pub struct SessionState {
     pub incarnation: Incarnation,
     /// How the connection was authenticated.
     pub auth: AuthMethod,
-    /// Whose word that rests on.
+    /// The source of the authorization.
     pub grant: Grant,
     /// The edge's code for the protocol; not read here.
     pub protocol: u8,
     /// Whether the connection asked for a clean session.
     pub clean: bool,
-    /// What the device has subscribed to.
+    /// The device's subscriptions.
     pub channels: Channels,
     /// The Plug and Play model that the device named.
     pub model_id: Option<String>,
@@ -45,17 +44,30 @@ pub struct SessionState {
     pub last_sequence: u64,
 }
 
-/// What lets a session speak for its identity.
+/// The credential that authorizes a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct SessionCredential {
     pub(crate) auth: AuthMethod,
     pub(crate) grant: Grant,
     pub(crate) key: Option<KeyFingerprint>,
     pub(crate) expires_at: Option<Timestamp>,
 }
 
+/// A session that is over: the node that holds its connection must cut it.
+#[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct EndedSession {
+    /// The identity of the session.
+    pub identity: Identity,
+    /// Which of the identity's sessions.
+    pub epoch: ConnectionEpoch,
+    /// The node that holds the connection.
+    pub node: NodeId,
+    /// The start of that node in which the connection was made.
+    pub incarnation: Incarnation,
+}
+
 impl SessionState {
-    /// Keeps in the identity's record what outlives its session.
+    /// Copies the fields that outlive a session to the identity's record.
     pub(crate) fn record_end(
         &self,
         record: &mut IdentityRecord,
@@ -72,12 +84,12 @@ impl SessionState {
         });
     }
 
-    /// What is remembered for the identity's next connection.
+    /// The subscriptions that persist for the identity's next connection.
     pub(crate) fn subscriptions(&self) -> Option<Channels> {
         (!self.clean).then_some(self.channels)
     }
 
-    /// Completes the identity's record with what a session keeps to itself until it ends.
+    /// Completes the identity's record with the fields that a session writes there only when it ends.
     pub fn complete(&self, record: &mut IdentityRecord) {
         let since = &mut record.connection_state_updated_at;
         *since = (*since).max(self.connected_since);

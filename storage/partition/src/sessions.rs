@@ -1,8 +1,8 @@
 //! The attached sessions of a partition, in memory.
 //!
-//! A session's progress changes with every event; its row does not. Rows are written at attach and,
-//! for sessions that progressed, every so many stored events ([`crate::Cadence`]). What lies between a
-//! row and the end of the stream is read from the events themselves when a replica is opened.
+//! A session's progress changes with every event; its row does not. Rows are written at attach and, for
+//! sessions that progressed, at an interval of stored events ([`crate::Cadence`]). The progress between a row
+//! and the end of the stream is read from the events themselves when a replica is opened.
 
 use std::collections::HashMap;
 
@@ -10,8 +10,8 @@ use roost_engine::SeededBug;
 use roost_model::{Channels, ConnectionEpoch, StoredBatch, Timestamp};
 
 use crate::error::PartitionError;
-use crate::op::AppendRejection;
-use crate::session::{SessionState, Standing};
+use crate::rejection::AppendRejection;
+use crate::session::{SessionCredential, SessionState};
 use crate::table;
 
 /// By identity key.
@@ -31,7 +31,7 @@ struct Entry {
     dirty: bool,
 }
 
-/// What becomes of a record.
+/// The decision to store, deduplicate or refuse a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Store,
@@ -57,7 +57,7 @@ impl Sessions {
             .map(|(key, entry)| (&**key, &entry.state))
     }
 
-    /// Puts a session whose row is written or read as it is; gives the one before it.
+    /// Inserts a session that equals its stored row; returns the previous one.
     pub(crate) fn insert(&mut self, key: &[u8], state: SessionState) -> Option<SessionState> {
         let entry = Entry {
             state,
@@ -74,7 +74,7 @@ impl Sessions {
         Some(gone.state)
     }
 
-    /// Notes what a session has subscribed to; gives its new state, none if it is not the current one.
+    /// Notes a session's subscriptions; returns its new state, none if it is not the current one.
     pub(crate) fn subscribe(
         &mut self,
         key: &[u8],
@@ -94,18 +94,18 @@ impl Sessions {
         &mut self,
         key: &[u8],
         epoch: ConnectionEpoch,
-        standing: Standing,
+        credential: SessionCredential,
     ) -> Option<&SessionState> {
         let entry = self
             .by_key
             .get_mut(key)
             .filter(|entry| entry.state.epoch == epoch)?;
-        let Standing {
+        let SessionCredential {
             auth,
             grant,
             key,
             expires_at,
-        } = standing;
+        } = credential;
         entry.state.auth = auth;
         entry.state.grant = grant;
         entry.state.key = key;

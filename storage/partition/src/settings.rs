@@ -1,4 +1,4 @@
-//! What the owner of a partition decides.
+//! The settings with which a partition is opened.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,32 +1,32 @@
-//! What a replica and its readers share.
+//! The state shared by a replica and its readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
 
-use crate::lookout::Lookout;
-use crate::recent::RecentChanges;
+use crate::desired_change_buffer::DesiredChangeBuffer;
+use crate::index_waiters::IndexWaiters;
 use crate::sessions::Sessions;
 use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::Prefix;
 
 /// Bytes of trimmed events for which files are rewritten, at least.
-const MUCH: u64 = 16 << 20;
+const MIN_RECLAIMED_BYTES: u64 = 16 << 20;
 
 /// Written by the replica after each write to the store, never before.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) published: RwLock<Published>,
     pub(crate) sessions: RwLock<Sessions>,
-    pub(crate) recent: RwLock<RecentChanges>,
-    pub(crate) lookout: Lookout,
+    pub(crate) desired_changes: RwLock<DesiredChangeBuffer>,
+    pub(crate) index_waiters: IndexWaiters,
     exports: AtomicUsize,
     /// Bytes of trimmed events of which files have been freed.
     reclaimed: AtomicU64,
 }
 
-/// Where readers find the rows, and what the partition's row says.
+/// The key prefix of the current copy and its partition row, for readers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Published {
     pub(crate) prefix: Prefix,
@@ -44,8 +44,8 @@ impl Shared {
         Self {
             published: RwLock::new(published),
             sessions: RwLock::new(sessions),
-            recent: RwLock::default(),
-            lookout: Lookout::default(),
+            desired_changes: RwLock::default(),
+            index_waiters: IndexWaiters::default(),
             exports: AtomicUsize::new(0),
             reclaimed: AtomicU64::new(published.row.trimmed_bytes),
         }
@@ -55,11 +55,12 @@ impl Shared {
         *self.published.read()
     }
 
-    /// Whether files hold so much of trimmed events that it is worth rewriting them: as much as there is left.
-    pub(crate) fn owes_room(&self, row: &PartitionRow) -> bool {
+    /// Whether the trimmed events still on disk are worth a compaction: at least as many bytes as are
+    /// retained.
+    pub(crate) fn needs_compaction(&self, row: &PartitionRow) -> bool {
         let trimmed = row.trimmed_bytes;
         let dead = trimmed.saturating_sub(self.reclaimed.load(Ordering::Relaxed));
-        dead >= MUCH.max(row.appended_bytes - trimmed)
+        dead >= MIN_RECLAIMED_BYTES.max(row.appended_bytes - trimmed)
     }
 
     pub(crate) fn note_reclaimed(&self, row: &PartitionRow) {

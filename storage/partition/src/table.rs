@@ -61,7 +61,7 @@ pub(crate) const TWIN: TableId = TableId(6);
 pub(crate) const QUEUE: TableId = TableId(7);
 /// When they expire.
 pub(crate) const QUEUE_EXPIRY: TableId = TableId(8);
-/// What their senders are told.
+/// Feedback for their senders.
 pub(crate) const FEEDBACK: TableId = TableId(9);
 /// Indexes over twins.
 pub(crate) const INDEX: TableId = TableId(10);

@@ -1,4 +1,4 @@
-//! The one write of an apply, and reads that see what is in it already.
+//! The write batch of one apply, with read-your-writes.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

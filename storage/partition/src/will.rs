@@ -1,15 +1,12 @@
-//! What a device left to be said when its connection is lost.
+//! A device's last will, stored when its connection is lost.
 
-use bincode::de::{BorrowDecoder, Decode, Decoder};
-use bincode::enc::{Encode, Encoder};
-use bincode::error::{DecodeError, EncodeError};
-use roost_model::{Event, SystemProperty};
+use roost_model::Event;
 
 const TYPE_PROPERTY: &str = "iothub-MessageType";
 const TYPE_VALUE: &str = "Will";
 
 /// An MQTT will: an event that is stored as telemetry when the connection goes without a goodbye.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Will(pub Event);
 
 impl Will {
@@ -32,53 +29,9 @@ impl From<Event> for Will {
     }
 }
 
-type Parts = (Vec<(u8, String)>, Vec<(String, Option<String>)>, Vec<u8>);
-
-impl Encode for Will {
-    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Event {
-            system,
-            properties,
-            body,
-        } = &self.0;
-        let system: Vec<(u8, &str)> = system
-            .iter()
-            .map(|(name, value)| (name.code(), value.as_str()))
-            .collect();
-        system.encode(encoder)?;
-        properties.encode(encoder)?;
-        body[..].encode(encoder)
-    }
-}
-
-impl<Context> Decode<Context> for Will {
-    fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (codes, properties, body) = <Parts as Decode<Context>>::decode(decoder)?;
-        let mut system = Vec::with_capacity(codes.len());
-        for (code, value) in codes {
-            let property = SystemProperty::from_code(code)
-                .ok_or(DecodeError::Other("unknown system property"))?;
-            system.push((property, value));
-        }
-        Ok(Self(Event {
-            system,
-            properties,
-            body: body.into(),
-        }))
-    }
-}
-
-impl<'de, Context> bincode::BorrowDecode<'de, Context> for Will {
-    fn borrow_decode<D: BorrowDecoder<'de, Context = Context>>(
-        decoder: &mut D,
-    ) -> Result<Self, DecodeError> {
-        Self::decode(decoder)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use roost_model::codec;
+    use roost_model::{SystemProperty, codec};
 
     use super::*;
 
@@ -94,12 +47,6 @@ mod tests {
     fn a_will_reads_back() {
         let bytes = codec::encode(1, &will());
         assert_eq!(codec::decode::<Will>(1, &bytes).unwrap().1, will());
-    }
-
-    #[test]
-    fn a_will_with_an_unknown_property_code_is_refused() {
-        let parts: Parts = (vec![(255, "x".into())], vec![], vec![]);
-        assert!(codec::decode::<Will>(1, &codec::encode(1, &parts)).is_err());
     }
 
     #[test]

@@ -78,6 +78,7 @@ fn fate(code: ErrorCode) -> Fate {
             Never("a method whose device goes away meanwhile is 504101: it may have been done")
         }
         ErrorCode::ConfigurationNotFound | ErrorCode::ConfigurationAlreadyExists => CONFIGURATIONS,
+        ErrorCode::GenericConflict => Told("it/hubs/commands.rs"),
         ErrorCode::DeviceAlreadyExists => Told("it/http/refused.rs"),
         ErrorCode::LinkCreationConflict => Told("it/errors/links.rs"),
         ErrorCode::ModuleAlreadyExistsOnDevice => Told("it/limits/identities.rs"),

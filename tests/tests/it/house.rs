@@ -1,7 +1,11 @@
-//! The house rules that no compiler checks: who may import whom, which framework lives where, and how
-//! long a file or a function may grow. A limit that no test checks does not hold.
+//! The house rules that no compiler checks: the direction of imports between crates and between modules, the crate
+//! of each framework, the length of files and functions, and the files that comments and docs cite.
 
+mod arrows;
+mod circles;
+mod citations;
 mod function;
+mod imports;
 mod lexer;
 mod limits;
 mod member;
@@ -86,6 +90,32 @@ fn a_crate_imports_only_crates_on_floors_below_its_own() {
         }
     }
     assert!(offences.is_empty(), "the layers are broken:\n{offences}");
+}
+
+#[test]
+fn modules_do_not_import_each_other_in_a_circle() {
+    let mut offences = Vec::new();
+    for (folder, imports) in arrows::product_imports() {
+        assert!(!imports.is_empty(), "the scan found no import in {folder}");
+        offences.extend(arrows::circle_offences(&folder, imports));
+    }
+    assert!(
+        offences.is_empty(),
+        "import circles, each with the imports of its first arrow:\n{}",
+        offences.join("\n")
+    );
+}
+
+#[test]
+fn the_arrows_between_the_rooms_of_actors_point_one_way() {
+    let offences = arrows::room_offences(&arrows::product_imports()["actors"]);
+    assert!(offences.is_empty(), "{}", offences.join("\n"));
+}
+
+#[test]
+fn comments_and_docs_cite_only_files_of_the_project() {
+    let offences = citations::dangling().join("\n");
+    assert!(offences.is_empty(), "cited files are missing:\n{offences}");
 }
 
 #[test]

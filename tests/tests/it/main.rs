@@ -13,6 +13,7 @@ mod failover;
 mod fixture;
 mod house;
 mod http;
+mod hubs;
 mod limits;
 mod mqtt;
 mod operations;

@@ -41,7 +41,7 @@ async fn every_node_knows_the_roster_and_a_leader_for_every_partition() {
     for index in 0..3 {
         let status = owner(index).cluster().await.unwrap();
         assert_eq!(status.nodes.len(), file().nodes.len());
-        assert_eq!(status.partitions.len(), 16);
+        assert_eq!(status.partitions.len(), 4);
         assert!(
             status
                 .partitions

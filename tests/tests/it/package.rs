@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::house::tree;
 
 const RULES: &str = "node/package/roost.rules.yml";
+const RULE_TESTS: &str = "node/package/roost.rules.test.yml";
 const BOARD: &str = "node/package/roost.board.json";
 /// What Prometheus makes of a histogram.
 const HISTOGRAM: [&str; 3] = ["_bucket", "_sum", "_count"];
@@ -30,8 +31,8 @@ fn alerts_and_the_board_ask_for_metrics_that_there_are() {
     let mut expressions: Vec<&str> = targets
         .map(|target| target["expr"].as_str().unwrap())
         .collect();
-    let of_rules = rules.lines().map(str::trim);
-    expressions.extend(of_rules.filter_map(|line| line.strip_prefix("expr: ")));
+    let of_rules = rules.split("expr: ").skip(1);
+    expressions.extend(of_rules.filter_map(|rule| rule.split("labels: ").next()));
     assert!(expressions.len() > 20, "some expressions were not found");
     for expression in expressions {
         let names = expression.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
@@ -45,11 +46,27 @@ fn alerts_and_the_board_ask_for_metrics_that_there_are() {
 }
 
 #[test]
-fn prometheus_takes_the_alerts() {
+fn the_board_filters_by_hub_exactly_the_metrics_that_have_the_label() {
+    let (page, board) = (read("docs/metrics.md"), read(BOARD));
+    let board: Value = serde_json::from_str(&board).unwrap();
+    let panels = board["panels"].as_array().unwrap().iter();
+    for target in panels.flat_map(|panel| panel["targets"].as_array().unwrap()) {
+        let expression = target["expr"].as_str().unwrap();
+        let (before, _) = expression.split_once('{').unwrap();
+        let name = before.rsplit('(').next().unwrap();
+        let start = format!("| `{}` |", name.trim_end_matches("_bucket"));
+        let row = page.lines().find(|row| row.starts_with(&start)).unwrap();
+        let has_label = row.split('|').nth(4).unwrap().contains("`hub`");
+        assert_eq!(expression.contains("$hub"), has_label, "{expression}");
+    }
+}
+
+#[test]
+fn the_alerts_pass_their_tests_in_prometheus() {
     // It comes with Debian's package of the server, which a developer's machine is spared.
     let Ok(output) = Command::new("promtool")
-        .args(["check", "rules"])
-        .arg(tree::root().join(RULES))
+        .args(["test", "rules"])
+        .arg(tree::root().join(RULE_TESTS))
         .output()
     else {
         assert!(

@@ -5,6 +5,8 @@ mod audit;
 mod authorities;
 mod beginnings;
 mod callers;
+mod hub_selection;
+mod long_packets;
 mod permissions;
 mod policies;
 mod reload;

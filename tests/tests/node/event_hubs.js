@@ -14,7 +14,7 @@ main(async (given) => {
   const options = web ? { webSocketOptions: { webSocket: require('ws') } } : {};
   const reader = new EventHubConsumerClient('$Default', given.events, options);
   const about = await reader.getEventHubProperties();
-  assert.strictEqual(about.partitionIds.length, 16);
+  assert.strictEqual(about.partitionIds.length, 4);
   const before = await reader.getPartitionProperties('0');
   assert.strictEqual(before.partitionId, '0');
 

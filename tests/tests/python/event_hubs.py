@@ -74,7 +74,7 @@ def main() -> None:
         arguments.events, "$Default", connection_verify=arguments.ca
     ) as client:
         about = client.get_eventhub_properties()
-        assert len(about["partition_ids"]) == 16, about
+        assert len(about["partition_ids"]) == 4, about
         assert client.get_partition_properties(arguments.partition)["id"] == arguments.partition
 
     first = [f"first {n}" for n in range(COUNT)]

@@ -9,11 +9,12 @@ use tokio::time::Instant;
 
 use super::progress::Tracker;
 use super::{FailureHook, Group, ImportFailure};
-use crate::client::{BulkOperation, HubClient, HubError};
-use crate::registry::Failure;
+use crate::client::HubClient;
+use crate::wire::error::{HubError, ItemFailure};
+use crate::wire::registry::BulkOperation;
 
 /// How long a group is tried while its partition has no leader.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(
     hub: HubClient,
@@ -28,15 +29,16 @@ pub(super) async fn run(
         // The semaphore is never closed.
         let _permit = in_flight.acquire().await;
         let operations = Arc::new(group.operations);
-        let failures: Vec<(usize, HubError)> = match persist(&hub, partition, &operations).await {
-            Ok(failures) => failures
-                .into_iter()
-                .map(|(at, failure)| (at as usize, failure.into()))
-                .collect(),
-            Err(error) => (0..operations.len())
-                .map(|at| (at, error.clone()))
-                .collect(),
-        };
+        let failures: Vec<(usize, HubError)> =
+            match import_with_retries(&hub, partition, &operations).await {
+                Ok(failures) => failures
+                    .into_iter()
+                    .map(|(at, failure)| (at as usize, failure.into()))
+                    .collect(),
+                Err(error) => (0..operations.len())
+                    .map(|at| (at, error.clone()))
+                    .collect(),
+            };
         let failed = failures.len();
         for (at, error) in failures {
             if let (Some(line), Some(operation)) = (group.lines.get(at), operations.get(at)) {
@@ -52,13 +54,13 @@ pub(super) async fn run(
 }
 
 /// Tries again while that can do no harm.
-async fn persist(
+async fn import_with_retries(
     hub: &HubClient,
     partition: PartitionId,
     operations: &Arc<Vec<BulkOperation>>,
-) -> Result<Vec<(u32, Failure)>, HubError> {
-    let give_up = Instant::now() + PATIENCE;
-    let repeatable = operations.iter().all(BulkOperation::is_repeatable);
+) -> Result<Vec<(u32, ItemFailure)>, HubError> {
+    let give_up = Instant::now() + TIMEOUT;
+    let repeatable = operations.iter().all(BulkOperation::is_idempotent);
     loop {
         match hub.import_into(partition, Arc::clone(operations)).await {
             Err(error) if repeatable && error.is_transient() && Instant::now() < give_up => {

@@ -4,17 +4,18 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bincode::{Decode, Encode};
 use ring::digest::{SHA256, digest};
-use roost_model::{ErrorCode, codec};
+use roost_cluster::FIRST_UNIT;
+use roost_model::{ErrorCode, UnitId, codec};
 use roost_partition::SortPlace;
 
-use crate::client::HubError;
+use crate::wire::error::HubError;
 
 const VERSION: u8 = 1;
 /// Bytes of the checksum over token and query.
 const CHECK: usize = 8;
 
-/// What stands in `x-ms-continuation`. It says where to go on and gives no right to anything, so it is
-/// checked for being whole and for belonging to the query, not signed.
+/// The content of `x-ms-continuation`. It is a position and grants no rights, so it has a checksum
+/// over itself and the query, and no signature.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Continuation {
     /// Rows on the pages before.
@@ -25,12 +26,13 @@ pub(super) struct Continuation {
 /// Behind a row of the answer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(super) enum Position {
-    /// Of an answer in the order of partitions and keys. No key: before the partition's first.
+    /// A position in the order of partitions and keys. Without a key, it is before the partition's
+    /// first.
     Key {
         partition: u16,
         after: Option<Vec<u8>>,
     },
-    /// Of an answer that has an order of its own.
+    /// A position in the query's own order.
     Place(SortPlace),
 }
 
@@ -44,23 +46,36 @@ impl Continuation {
 
     /// Reads a token that was written for the same query.
     pub(super) fn read(token: &str, query: &str) -> Result<Self, HubError> {
-        let invalid = || {
-            let reason = "the continuation is none of this hub's, or of another query";
-            HubError::new(ErrorCode::ArgumentInvalid, reason)
-        };
-        let bytes = URL_SAFE_NO_PAD.decode(token).map_err(|_| invalid())?;
+        let bytes = URL_SAFE_NO_PAD
+            .decode(token)
+            .map_err(|_| invalid_continuation())?;
         let (body, found) = bytes
             .len()
             .checked_sub(CHECK)
             .and_then(|at| bytes.split_at_checked(at))
-            .ok_or_else(invalid)?;
+            .ok_or_else(invalid_continuation)?;
         if check(body, query) != found {
-            return Err(invalid());
+            return Err(invalid_continuation());
         }
         codec::decode(VERSION, body)
             .map(|(_, continuation)| continuation)
-            .map_err(|_| invalid())
+            .map_err(|_| invalid_continuation())
     }
+}
+
+/// The text that a token's checksum covers: the query and its hub. Tokens of the first hub cover
+/// the query alone, as nodes of earlier releases write them.
+pub(super) fn scope(hub: UnitId, query: &str) -> String {
+    if hub == FIRST_UNIT {
+        query.to_owned()
+    } else {
+        format!("{hub}:{query}")
+    }
+}
+
+pub(super) fn invalid_continuation() -> HubError {
+    let reason = "the continuation is none of this hub's, or of another query";
+    HubError::new(ErrorCode::ArgumentInvalid, reason)
 }
 
 fn check(body: &[u8], query: &str) -> [u8; CHECK] {
@@ -94,6 +109,18 @@ mod tests {
             delivered: 7,
             position,
         })
+    }
+
+    #[test]
+    fn a_token_of_another_hub_is_refused() {
+        let hubs = [FIRST_UNIT, UnitId(7), UnitId(8)];
+        for writer in hubs {
+            let token = continuations()[0].write(&scope(writer, QUERY));
+            for reader in hubs {
+                let read = Continuation::read(&token, &scope(reader, QUERY));
+                assert_eq!(read.is_ok(), reader == writer);
+            }
+        }
     }
 
     #[test]

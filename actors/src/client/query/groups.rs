@@ -4,20 +4,19 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::future::ready;
 
-use futures::stream;
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use ring::digest::{SHA256, digest};
 use roost_model::limits::{MAX_QUERY_GROUP_BYTES, MAX_QUERY_GROUPS};
-use roost_model::query::{Column, GroupTerm, Output, SortKey, SortTerm, SortValue};
+use roost_model::query::{Column, GroupTerm, SortKey, SortTerm, SortValue};
 use roost_model::{ErrorCode, PartitionId};
 use roost_partition::{GroupRow, QueryPart, QuerySlice, SortPlace};
 use tokio::sync::Mutex;
 
-use super::continuation::Position;
-use super::slices::AT_ONCE;
-use super::{Gathered, Running};
-use crate::client::{HubError, unexpected};
-use crate::offload;
+use super::continuation::{Position, invalid_continuation};
+use super::slices::{AT_ONCE, plan_mismatch};
+use super::{Gathered, PAGE_BYTES, Running};
+use crate::node::offload;
+use crate::wire::error::HubError;
 
 /// Groups by their keys. Their number and their size are bounded.
 #[derive(Debug, Default)]
@@ -28,15 +27,17 @@ struct Groups {
 
 impl Running<'_> {
     /// Every page counts everything again and begins behind the last group of the page before.
-    pub(super) async fn groups(&self, from: Option<Position>) -> Result<Gathered, HubError> {
+    pub(super) async fn groups(
+        &self,
+        columns: &[Column<GroupTerm>],
+        from: Option<Position>,
+    ) -> Result<Gathered, HubError> {
         let beyond = match from {
             Some(Position::Place(place)) => Some(place),
-            Some(Position::Key { .. }) => return Err(unexpected()),
+            Some(Position::Key { .. }) => return Err(invalid_continuation()),
             None => None,
         };
-        let Output::Groups { columns, .. } = &self.program.output else {
-            return Err(unexpected());
-        };
+
         let groups = Mutex::new(Groups::default());
         stream::iter(self.partitions.clone())
             .map(|partition| self.count(partition, &groups))
@@ -44,7 +45,7 @@ impl Running<'_> {
             .try_for_each(|()| ready(Ok(())))
             .await?;
         let groups = groups.into_inner();
-        let (order, columns, limit) = (self.program.order.clone(), columns.clone(), self.limit);
+        let (order, columns, limit) = (self.program.order.clone(), columns.to_vec(), self.limit);
         let count = groups.by_key.len();
         let page = move || page(groups, &order, &columns, beyond.as_ref(), limit);
         offload::run(count, page).await?
@@ -60,7 +61,7 @@ impl Running<'_> {
         loop {
             let answer = self.slice(partition, slice.clone()).await?;
             let QueryPart::Groups(found) = answer.part else {
-                return Err(unexpected());
+                return Err(plan_mismatch());
             };
             let mut groups = groups.lock().await;
             *groups = std::mem::take(&mut *groups).with(found).await?;
@@ -95,17 +96,20 @@ fn page(
         placed.retain(|(place, _)| place.compare(beyond, &descending).is_gt());
     }
     placed.sort_unstable_by(|(one, _), (other, _)| one.compare(other, &descending));
-    let more = placed.len() > limit;
-    placed.truncate(limit);
-    let last = placed
-        .last()
-        .map(|(place, _)| Position::Place(place.clone()));
-    let rows = placed
-        .iter()
-        .map(|(_, group)| json(group, columns))
-        .collect::<Result<_, _>>()?;
-    let next = last.filter(|_| more);
-    Ok(Gathered { rows, next })
+    let (mut rows, mut bytes, mut last) = (Vec::new(), 0, None);
+    for (place, group) in placed {
+        if rows.len() >= limit || bytes >= PAGE_BYTES as usize {
+            return Ok(Gathered {
+                rows,
+                next: last.map(Position::Place),
+            });
+        }
+        let row = json(&group, columns)?;
+        bytes += row.len();
+        rows.push(row);
+        last = Some(place);
+    }
+    Ok(Gathered { rows, next: None })
 }
 
 impl Groups {
@@ -143,7 +147,7 @@ impl Groups {
     }
 }
 
-/// By the query's order, else by the keys; groups that are equal by it are told apart by a digest.
+/// A group's sort position: by the query's order, else by its keys. A digest breaks ties.
 fn place(group: &GroupRow, order: &[SortKey]) -> SortPlace {
     let value = |key: &SortKey| match key.term {
         SortTerm::Group(GroupTerm::Key(index)) => group.places.get(index).cloned(),
@@ -176,7 +180,7 @@ fn place(group: &GroupRow, order: &[SortKey]) -> SortPlace {
     SortPlace { values, key }
 }
 
-/// The group as a JSON object; what is undefined is left out.
+/// The group as a JSON object, without undefined values.
 fn json(group: &GroupRow, columns: &[Column<GroupTerm>]) -> Result<Vec<u8>, HubError> {
     let mut out = vec![b'{'];
     for Column { name, value } in columns {
@@ -231,7 +235,7 @@ mod tests {
                 .merge(group(number.to_string().into_bytes()))
                 .unwrap();
         }
-        // One that is there is no further one.
+        // A known group is not counted again.
         groups.merge(group(b"7".to_vec())).unwrap();
         let refused = groups.merge(group(b"more".to_vec())).unwrap_err();
         assert_eq!(refused.code(), ErrorCode::ArgumentInvalid);
@@ -243,6 +247,32 @@ mod tests {
         let room = MAX_QUERY_GROUP_BYTES - group(Vec::new()).size();
         groups.merge(group(vec![b'x'; room])).unwrap();
         assert!(groups.merge(group(vec![b'y'])).is_err());
+    }
+
+    #[test]
+    fn a_page_of_groups_ends_at_its_size_and_the_next_has_the_rest() {
+        let columns = [Column {
+            name: "a".into(),
+            value: GroupTerm::Key(0),
+        }];
+        let page_after = |place| {
+            let mut groups = Groups::default();
+            for digit in *b"123" {
+                groups
+                    .merge(group(vec![digit; PAGE_BYTES as usize / 2]))
+                    .unwrap();
+            }
+            page(groups, &[], &columns, place, 100).unwrap()
+        };
+        let first = page_after(None);
+        let Some(Position::Place(place)) = &first.next else {
+            panic!("the first page has no continuation");
+        };
+        let second = page_after(Some(place));
+        assert_eq!(
+            (first.rows.len(), second.rows.len(), second.next),
+            (2, 1, None)
+        );
     }
 
     #[test]

@@ -3,16 +3,15 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use futures::StreamExt as _;
-use futures::stream;
+use futures::{StreamExt as _, stream};
 use roost_model::PartitionId;
 use roost_partition::{QueryPart, QueryRow, QuerySlice};
 
-use super::continuation::Position;
-use super::slices::AT_ONCE;
+use super::continuation::{Position, invalid_continuation};
+use super::slices::{AT_ONCE, plan_mismatch};
 use super::{Gathered, Running};
-use crate::client::{HubError, unexpected};
-use crate::offload;
+use crate::node::offload;
+use crate::wire::error::HubError;
 
 /// Bytes that all leaders together give for a page. One of them may have to send all of it.
 const ALL_BYTES: u32 = 8 << 20;
@@ -22,7 +21,7 @@ impl Running<'_> {
     pub(super) async fn ordered(&self, from: Option<Position>) -> Result<Gathered, HubError> {
         let beyond = match from {
             Some(Position::Place(place)) => Some(place),
-            Some(Position::Key { .. }) => return Err(unexpected()),
+            Some(Position::Key { .. }) => return Err(invalid_continuation()),
             None => None,
         };
         let share = ALL_BYTES / u32::try_from(self.partitions.len().max(1)).unwrap_or(1);
@@ -67,7 +66,7 @@ impl Running<'_> {
         loop {
             let answer = self.slice(partition, slice.clone()).await?;
             let QueryPart::Rows { rows, more } = answer.part else {
-                return Err(unexpected());
+                return Err(plan_mismatch());
             };
             first = bounds.first_of(first, Part { rows, more }).await?;
             match answer.next {
@@ -86,12 +85,12 @@ struct Part {
     more: bool,
 }
 
-/// What is kept of all rows that are found.
+/// The limits on the rows that are kept while merging.
 #[derive(Debug, Clone)]
 struct Bounds {
     descending: Arc<[bool]>,
     rows: usize,
-    /// Of JSON. One row is always kept.
+    /// Bytes of JSON. One row is always kept.
     bytes: usize,
 }
 
@@ -103,7 +102,8 @@ impl Bounds {
         offload::run(count, move || bounds.merge(one, other)).await
     }
 
-    /// What is behind the last row of a part that has more is not known, so the first rows of both end there at the latest.
+    /// Merges two sorted parts. The result ends at the last row of a truncated part at the latest,
+    /// because the rows after it are unknown.
     fn merge(&self, one: Part, other: Part) -> Part {
         let ends = [&one, &other].into_iter().filter(|part| part.more);
         let ends = ends.filter_map(|part| part.rows.last());

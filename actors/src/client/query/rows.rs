@@ -11,18 +11,16 @@ use roost_model::PartitionId;
 use roost_partition::{QueryPart, QueryRow, QuerySlice};
 use tokio::time::Instant;
 
-use super::continuation::Position;
-use super::glance::Glance;
-use super::slices::AT_ONCE;
-use super::{Gathered, LONGEST, Running};
-use crate::client::{HubError, unexpected};
+use super::continuation::{Position, invalid_continuation};
+use super::local::LocalQuery;
+use super::slices::{AT_ONCE, plan_mismatch};
+use super::{Gathered, LONGEST, PAGE_BYTES, Running};
+use crate::wire::error::HubError;
 
-/// Bytes of JSON that fill a page.
-const PAGE_BYTES: u32 = 4 << 20;
 /// A page that is not full after this long is given as it is, with a continuation.
 const PAGE_TIME: Duration = Duration::from_secs(5);
 
-/// What is known of one partition.
+/// The rows found in one partition.
 struct Found {
     partition: PartitionId,
     rows: Vec<QueryRow>,
@@ -31,13 +29,12 @@ struct Found {
 }
 
 impl Running<'_> {
-    /// One partition after the other, the next ones ahead of time: few at first, because the first may fill
-    /// the page, then more and more.
+    /// Scans the partitions in order, with growing read-ahead: the first may fill the page.
     pub(super) async fn rows(&self, from: Option<Position>) -> Result<Gathered, HubError> {
         let goes_on = from.is_some();
         let (first, mut after) = match from {
             Some(Position::Key { partition, after }) => (PartitionId(partition), after),
-            Some(Position::Place(_)) => return Err(unexpected()),
+            Some(Position::Place(_)) => return Err(invalid_continuation()),
             None => (PartitionId(0), None),
         };
         let mut left: Vec<_> = self.partitions.clone();
@@ -45,10 +42,10 @@ impl Running<'_> {
         if left.first() != Some(&first) {
             after = None;
         }
-        let patience = Patience::new(Instant::now());
-        let glance = Glance::over(self.client, self.text, &self.program, &left).await;
+        let deadline = PageDeadline::new(Instant::now());
+        let local = LocalQuery::prepare(self.client, self.text, &self.program, &left).await;
         let mut width = match &self.program {
-            // There are many rows, or they take long to find: what is found behind an unfinished partition is lost.
+            // Rows are many or slow to find, and those after an unfinished partition are discarded.
             _ if goes_on => 1,
             // All at once: few rows in each, and an index leads there.
             program if program.asks_for_values() => AT_ONCE,
@@ -57,7 +54,7 @@ impl Running<'_> {
         };
         let mut page = Page::default();
         while let Some(next) = left.first() {
-            if patience.is_over(Instant::now(), page.rows.len()) {
+            if deadline.is_over(Instant::now(), page.rows.len()) {
                 let next = Position::Key {
                     partition: next.get(),
                     after: None,
@@ -71,13 +68,13 @@ impl Running<'_> {
             let looked = asked.into_iter().enumerate().map(|(index, partition)| {
                 let after = if index == 0 { after.take() } else { None };
                 let is_over = {
-                    let (finds, patience) = (&finds, &patience);
-                    move |rows| patience.is_over(Instant::now(), finds.up_to(index, rows))
+                    let (finds, deadline) = (&finds, &deadline);
+                    move |rows| deadline.is_over(Instant::now(), finds.up_to(index, rows))
                 };
-                self.look(&glance, partition, after, wanted, is_over)
+                self.scan_partition(&local, partition, after, wanted, is_over)
             });
             for found in try_join_all(looked.collect::<Vec<_>>()).await? {
-                match page.take(found, self.limit) {
+                match page.add_rows(found, self.limit) {
                     Taken::Whole => {}
                     Taken::Full => return Ok(page.full()),
                     Taken::Unfinished(next) => return Ok(page.unfinished(next)),
@@ -90,9 +87,9 @@ impl Running<'_> {
 
     /// Rows of a partition: as many as are wanted, or all, or those that were found in time. `is_over` says for a
     /// number of rows whether time is up.
-    async fn look(
+    async fn scan_partition(
         &self,
-        glance: &Glance,
+        local: &LocalQuery,
         partition: PartitionId,
         mut after: Option<Vec<u8>>,
         wanted: usize,
@@ -100,7 +97,7 @@ impl Running<'_> {
     ) -> Result<Found, HubError> {
         let mut rows = Vec::new();
         let mut bytes = PAGE_BYTES;
-        let mut glance = Some(glance);
+        let mut local = Some(local);
         loop {
             let slice = QuerySlice {
                 after,
@@ -108,9 +105,9 @@ impl Running<'_> {
                 limit: u32::try_from(wanted - rows.len()).unwrap_or(u32::MAX),
                 bytes,
             };
-            // Only once: what has more than a few rows is the leader's.
-            let glance = glance.take();
-            let seen = glance.and_then(|glance| glance.at(partition, &self.program, &slice));
+            // Only the first slice runs locally; longer scans are the leader's.
+            let local = local.take();
+            let seen = local.and_then(|local| local.run_slice(partition, &self.program, &slice));
             let (part, next) = match seen {
                 Some(run) => {
                     self.explanation.lock().add(&run.plan, run.looked_at);
@@ -122,7 +119,7 @@ impl Running<'_> {
                 }
             };
             let QueryPart::Rows { rows: more, .. } = part else {
-                return Err(unexpected());
+                return Err(plan_mismatch());
             };
             let size = more.iter().map(|row| row.json.len()).sum::<usize>();
             bytes = bytes.saturating_sub(u32::try_from(size).unwrap_or(u32::MAX));
@@ -140,8 +137,9 @@ impl Running<'_> {
     }
 }
 
-/// How many partitions are looked through at once after so many took so long. What is found behind an unfinished one
-/// when the page's time is over is lost, so there are the fewer the more of that time they take.
+/// The number of partitions to scan next, after `width` of them took `took`. Rows after an
+/// unfinished partition are discarded when the page's time is over, so slow scans get less
+/// read-ahead.
 fn next_width(width: usize, took: Duration) -> usize {
     if took < PAGE_TIME / 4 {
         (width * 2).min(AT_ONCE)
@@ -154,18 +152,18 @@ fn next_width(width: usize, took: Duration) -> usize {
 
 /// How long a page may take.
 #[derive(Debug, Clone, Copy)]
-struct Patience {
+struct PageDeadline {
     begun: Instant,
 }
 
-/// How many rows were found in partitions that are looked through at the same time.
+/// The row counts of partitions that are scanned concurrently.
 #[derive(Debug)]
 struct Finds {
     before: usize,
     each: Vec<AtomicUsize>,
 }
 
-/// What the page has so far.
+/// The rows of the page so far.
 #[derive(Debug, Default)]
 struct Page {
     rows: Vec<Row>,
@@ -179,7 +177,7 @@ struct Row {
     behind: Position,
 }
 
-/// What became of a partition's rows.
+/// The result of adding a partition's rows to the page.
 #[derive(Debug, PartialEq, Eq)]
 enum Taken {
     /// The page has them, and there are no more.
@@ -190,14 +188,14 @@ enum Taken {
     Unfinished(Position),
 }
 
-// === impl Patience ===
+// === impl PageDeadline ===
 
-impl Patience {
-    fn new(begun: Instant) -> Patience {
-        Patience { begun }
+impl PageDeadline {
+    fn new(begun: Instant) -> PageDeadline {
+        PageDeadline { begun }
     }
 
-    /// Whether a page with so many rows is given now. One of them is kept back for the next page.
+    /// Whether a page with `rows` rows is returned now. One of them is kept back for the next page.
     fn is_over(self, now: Instant, rows: usize) -> bool {
         let took = now.saturating_duration_since(self.begun);
         took >= LONGEST || (took >= PAGE_TIME && rows > 1)
@@ -228,7 +226,7 @@ impl Finds {
 // === impl Page ===
 
 impl Page {
-    fn take(&mut self, found: Found, limit: usize) -> Taken {
+    fn add_rows(&mut self, found: Found, limit: usize) -> Taken {
         let partition = found.partition.get();
         for row in found.rows {
             if self.rows.len() >= limit || self.bytes >= PAGE_BYTES as usize {
@@ -255,7 +253,7 @@ impl Page {
         self.end(next)
     }
 
-    /// When nobody knows whether there is a row from `next` on: then the last one is the next page's.
+    /// Ends a page when no row from `next` on is known: its last row is kept for the next page.
     fn unfinished(mut self, next: Position) -> Gathered {
         if self.rows.len() < 2 {
             return self.end(Some(next));
@@ -308,9 +306,9 @@ mod tests {
     #[test]
     fn a_full_page_goes_on_only_when_a_further_row_was_seen() {
         let mut page = Page::default();
-        assert_eq!(page.take(found(0, &["a", "b"], None), 2), Taken::Whole);
-        assert_eq!(page.take(found(1, &[], None), 2), Taken::Whole);
-        assert_eq!(page.take(found(2, &["c"], Some("c")), 2), Taken::Full);
+        assert_eq!(page.add_rows(found(0, &["a", "b"], None), 2), Taken::Whole);
+        assert_eq!(page.add_rows(found(1, &[], None), 2), Taken::Whole);
+        assert_eq!(page.add_rows(found(2, &["c"], Some("c")), 2), Taken::Full);
         let gathered = page.full();
         assert_eq!(rows(&gathered), ["a", "b"]);
         assert_eq!(gathered.next, Some(behind(0, "b")));
@@ -319,8 +317,8 @@ mod tests {
     #[test]
     fn a_page_that_ran_out_of_time_leaves_a_row_for_the_next_one() {
         let mut page = Page::default();
-        assert_eq!(page.take(found(0, &["a", "b"], None), 9), Taken::Whole);
-        let Taken::Unfinished(next) = page.take(found(1, &["c"], Some("x")), 9) else {
+        assert_eq!(page.add_rows(found(0, &["a", "b"], None), 9), Taken::Whole);
+        let Taken::Unfinished(next) = page.add_rows(found(1, &["c"], Some("x")), 9) else {
             panic!("more of partition 1 is not known");
         };
         let gathered = page.unfinished(next);
@@ -331,14 +329,14 @@ mod tests {
     #[test]
     fn an_empty_page_is_the_last_resort_and_goes_on_where_it_stopped() {
         let mut page = Page::default();
-        let taken = page.take(found(1, &[], Some("x")), 9);
+        let taken = page.add_rows(found(1, &[], Some("x")), 9);
         assert_eq!(taken, Taken::Unfinished(behind(1, "x")));
         let gathered = page.unfinished(behind(1, "x"));
         assert!(gathered.rows.is_empty());
         assert_eq!(gathered.next, Some(behind(1, "x")));
 
         let begun = Instant::now();
-        let patience = Patience::new(begun);
+        let deadline = PageDeadline::new(begun);
         for (seconds, rows, is_over) in [
             (4, 50, false),
             (5, 2, true),
@@ -347,7 +345,7 @@ mod tests {
             (20, 0, true),
         ] {
             let now = begun + Duration::from_secs(seconds);
-            assert_eq!(patience.is_over(now, rows), is_over, "{seconds} s, {rows}");
+            assert_eq!(deadline.is_over(now, rows), is_over, "{seconds} s, {rows}");
         }
     }
 

@@ -3,22 +3,22 @@
 use std::collections::BTreeSet;
 use std::num::NonZero;
 
-use roost_model::PartitionId;
+use roost_model::{ErrorCode, PartitionId};
 use roost_partition::{QueryPlan, QuerySlice};
 
 use super::{QueryExplanation, Running};
-use crate::client::{HubClient, HubError, unexpected};
-use crate::query::{QueryAnswer, QueryRequest};
-use crate::wire::{Answer, Request};
+use crate::client::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::query::{QueryAnswer, RunQuerySlice};
 
-/// How long a leader works on a slice, in milliseconds: what a caller on another node who has gone may cost, and how long
-/// other queries wait for their turn.
+/// How long a leader works on a slice, in milliseconds. It bounds the work for a remote caller that
+/// has gone, and the wait of other queries.
 const WORK_MS: u32 = 200;
 /// Partitions that are asked at once.
 pub(super) const AT_ONCE: usize = 16;
 
 impl Running<'_> {
-    /// One slice of a partition.
+    /// Runs one slice at a partition's leader.
     pub(super) async fn slice(
         &self,
         partition: PartitionId,
@@ -29,19 +29,15 @@ impl Running<'_> {
             Some(_) => self.further.acquire().await.ok(),
             None => None,
         };
-        let request = QueryRequest {
+        let request = RunQuerySlice {
             text: self.text.to_owned(),
             slice,
             work_ms: WORK_MS,
             wanted: self.interest.wanted(),
         };
-        match self.client.ask(partition, Request::Query(request)).await? {
-            Answer::Query(answer) => {
-                self.explanation.lock().add(&answer.plan, answer.looked_at);
-                Ok(answer)
-            }
-            _ => Err(unexpected()),
-        }
+        let answer = self.client.ask(partition, request).await?;
+        self.explanation.lock().add(&answer.plan, answer.looked_at);
+        Ok(answer)
     }
 }
 
@@ -49,8 +45,8 @@ impl HubClient {
     /// How many further slices of a query are worked on at once. The leaders of its partitions have work for all their
     /// processors then; more would only stand in the way of other queries.
     pub(super) fn further_at_once(&self, partitions: &[PartitionId]) -> usize {
-        let cluster = &self.context.cluster;
-        let leaders = partitions.iter().filter_map(|one| cluster.route(*one));
+        let hub = &self.context.hub;
+        let leaders = partitions.iter().filter_map(|one| hub.route(*one));
         let leaders = leaders.collect::<BTreeSet<_>>().len().max(1);
         let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
         (leaders * (processors + 1)).min(AT_ONCE)
@@ -62,4 +58,13 @@ impl QueryExplanation {
         *self.plans.entry(plan.to_string()).or_default() += 1;
         self.looked_at += looked_at;
     }
+}
+
+/// The error for groups in place of rows, or the reverse. Each leader compiles the query's text
+/// itself, and may run another release.
+pub(super) fn plan_mismatch() -> HubError {
+    HubError::new(
+        ErrorCode::ServerError,
+        "a leader has read the query differently than this node",
+    )
 }

@@ -41,12 +41,12 @@ pub(crate) const MAP_32: u8 = 0xd1;
 pub(crate) const ARRAY_8: u8 = 0xe0;
 pub(crate) const ARRAY_32: u8 = 0xf0;
 
-/// What the high half of a constructor says about the bytes behind it [1.2].
+/// The layout of the bytes behind a constructor, by its high nibble [1.2].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Layout {
     /// So many bytes.
     Fixed(usize),
-    /// A length and so many bytes; `wide` for a length of four bytes instead of one.
+    /// Length-prefixed bytes; `wide` for a length of four bytes instead of one.
     Variable { wide: bool },
     /// A size, a count and that many values.
     Compound { wide: bool },

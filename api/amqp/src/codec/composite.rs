@@ -9,7 +9,7 @@ use super::reader::Reader;
 
 /// A type that is a list of fields behind a known descriptor.
 pub(crate) trait Composite: Sized {
-    /// What stands in front of the list.
+    /// The descriptor in front of the list.
     const DESCRIPTOR: Descriptor;
 
     /// Reads the fields in their order.

@@ -1,4 +1,4 @@
-//! What became of a delivery [3.4].
+//! Delivery states and outcomes [3.4].
 
 mod modified;
 mod received;
@@ -12,8 +12,8 @@ pub use self::simple::{Accepted, Released};
 
 use bytes::BytesMut;
 
+use super::amqp_error::AmqpError;
 use super::composite::Composite;
-use super::performative::AmqpError;
 use super::{Decode, DecodeError, Descriptor, Encode, Reader};
 
 /// State of a delivery; all but the first are outcomes.

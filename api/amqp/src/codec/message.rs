@@ -37,7 +37,7 @@ pub struct Message {
     pub properties: Option<Properties>,
     /// Of the application [3.2.5].
     pub application_properties: Option<Map>,
-    /// What it is about.
+    /// The application data.
     pub body: Body,
     /// Behind the body, as for signatures [3.2.9].
     pub footer: Option<Map>,

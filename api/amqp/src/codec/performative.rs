@@ -1,4 +1,4 @@
-//! What frames carry [2.7].
+//! Performatives: the bodies of frames [2.7].
 
 mod attach;
 mod begin;
@@ -6,7 +6,6 @@ mod close;
 mod detach;
 mod disposition;
 mod end;
-mod error;
 mod flow;
 mod open;
 #[cfg(test)]
@@ -21,10 +20,10 @@ pub use self::close::Close;
 pub use self::detach::Detach;
 pub use self::disposition::Disposition;
 pub use self::end::End;
-pub use self::error::{AmqpError, condition};
 pub use self::flow::Flow;
 pub use self::open::Open;
 pub use self::transfer::Transfer;
+pub use super::amqp_error::{AmqpError, condition};
 
 use super::composite::Composite;
 use super::{Decode, DecodeError, Descriptor, Encode, Reader};

@@ -48,7 +48,7 @@ impl<'a> Reader<'a> {
         self.position
     }
 
-    /// What is left, shared.
+    /// The remaining bytes, without a copy.
     pub(crate) fn rest(&mut self) -> Bytes {
         let rest = self.input.slice(self.position..self.end);
         self.position = self.end;

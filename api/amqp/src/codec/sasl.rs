@@ -15,7 +15,7 @@ pub use self::response::SaslResponse;
 use super::composite::Composite;
 use super::{Decode, DecodeError, Descriptor, Reader};
 
-/// What a client may send.
+/// The SASL frames that a client may send.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum SaslFrame {
     /// It has chosen a mechanism.

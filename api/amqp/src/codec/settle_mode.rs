@@ -1,4 +1,4 @@
-//! Who is at which end of a link, and when deliveries on it are settled.
+//! The roles of a link's ends, and their settlement modes.
 
 use bytes::BytesMut;
 

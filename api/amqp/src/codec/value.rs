@@ -76,7 +76,7 @@ pub enum Value {
 pub struct Described {
     /// `ulong` or `symbol` in practice.
     pub descriptor: Value,
-    /// What is described.
+    /// The described value.
     pub value: Value,
 }
 

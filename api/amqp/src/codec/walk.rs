@@ -4,8 +4,8 @@ use super::code::{self, Layout};
 use super::error::DecodeError;
 use super::reader::Reader;
 
-/// Goes over one value and everything in it. Whoever decodes it later meets no surprise, and neither
-/// does a client that has no bound for the depth.
+/// Goes over one value and everything in it. A value that passes is safe to decode later, also for a client that has
+/// no bound for the depth.
 pub(crate) fn walk(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     let code = reader.byte()?;
     if code == code::DESCRIBED {

@@ -9,7 +9,7 @@ use crate::address::{Address, DeviceNode, EventsNode, Ids};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Role, SenderSettleMode};
 use crate::engine::{Accept, Attaching, LinkId};
-use crate::grants::{Ground, ValidTokens};
+use crate::grants::{LinkGrant, ValidTokens};
 use crate::link::feedback::FeedbackLink;
 use crate::link::{Kind, Link, Service};
 use crate::{address, entity, error, limits, metrics};
@@ -27,10 +27,11 @@ impl Connection {
             return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
         }
         let text = address_of(&attaching).unwrap_or_default();
-        let address = self.meant(text, &attaching);
+        self.check_same_hub(address::host(text))?;
+        let address = self.resolve_address(text, &attaching);
         let sends = attaching.role == Role::Sender;
         let address = address.ok_or_else(|| match address::entity(text) {
-            name if sends && self.context.edge.is_event_stream(name) => entity::read_only(name),
+            name if sends && self.edge.is_event_stream(name) => entity::read_only(name),
             _ => entity::no_address(text),
         })?;
         match address {
@@ -38,14 +39,14 @@ impl Connection {
             Address::Management => self.attach_service(attaching, Service::Management),
             Address::Device(identity, node) => self.attach_device(identity, node, attaching)?,
             Address::Commands if sends => {
-                let ground = self.ground(&["messages", "devicebound"])?;
+                let grant = self.authorize_link(&["messages", "devicebound"])?;
                 let ids = Ids::of(attaching.properties.as_ref());
-                self.accept(attaching, Kind::Commands(ids), Some(ground));
+                self.accept(attaching, Kind::Commands(ids), Some(grant));
             }
             Address::Feedback if !sends => {
-                let ground = self.ground(&["messages", "servicebound", "feedback"])?;
+                let grant = self.authorize_link(&["messages", "servicebound", "feedback"])?;
                 let kind = Kind::Feedback(FeedbackLink::default());
-                self.accept(attaching, kind, Some(ground));
+                self.accept(attaching, kind, Some(grant));
             }
             Address::FileNotifications if !sends => self.attach_file_notifications(attaching)?,
             Address::Events(node) if !sends => self.attach_reader(&node, attaching)?,
@@ -63,7 +64,7 @@ impl Connection {
 
     /// The address as the client means it: an id with a percent sign stands for a device that this connection
     /// knows, else for what it is to other clients of its kind.
-    fn meant(&self, text: &str, attaching: &Attaching) -> Option<Address> {
+    fn resolve_address(&self, text: &str, attaching: &Attaching) -> Option<Address> {
         let encoded = Address::parse(text);
         if !text.contains('%') {
             return encoded;
@@ -87,20 +88,20 @@ impl Connection {
     /// these notifications beside its feedback would lose that as well. Source: azure-iot-sdk-node,
     /// `common/transport/amqp/src/receiver_link.ts` (`receiverCloseEvent`).
     fn attach_file_notifications(&mut self, attaching: Attaching) -> Result<(), Refusal> {
-        let ground = self.ground(&["messages", "servicebound", "filenotifications"])?;
+        let grant = self.authorize_link(&["messages", "servicebound", "filenotifications"])?;
         let peer = &self.peer;
         tracing::warn!(
-            %peer,
+            hub = self.hub_label(), %peer,
             "a back end waits for notifications of uploaded files, and will get none: devices cannot upload \
              files to this hub"
         );
-        self.accept(attaching, Kind::FileNotifications, Some(ground));
+        self.accept(attaching, Kind::FileNotifications, Some(grant));
         Ok(())
     }
 
-    /// What a link to a node of the service may rest on.
-    pub(super) fn ground(&self, resource: &[&str]) -> Result<Ground, Refusal> {
-        self.grants.ground(&self.context.edge, resource)
+    /// The authorization for a service link to `resource`.
+    pub(super) fn authorize_link(&self, resource: &[&str]) -> Result<LinkGrant, Refusal> {
+        self.grants.authorize_link(&self.edge, resource)
     }
 
     fn attach_service(&mut self, attaching: Attaching, service: Service) {
@@ -118,9 +119,10 @@ impl Connection {
     /// Event Hubs clients with the hub's own connection string are sent to the stream's name. The host stays
     /// the one that they have reached the hub by.
     fn redirect(&mut self, attaching: Attaching, path: &str) -> Result<(), Refusal> {
-        self.ground(&["messages", "events"])?;
-        let hub = self.context.edge.hub();
-        let known = self.host.as_deref().unwrap_or(hub.as_str());
+        self.authorize_link(&["messages", "events"])?;
+        let hub = self.edge.hub();
+        let known = Some(self.host.as_str()).filter(|host| self.edge.is_hub(host));
+        let known = known.unwrap_or(hub.as_str());
         let host = known.split_once(':').map_or(known, |(host, _)| host);
         let stream = hub.event_stream();
         let address = format!("amqps://{host}:5671/{stream}/{path}");
@@ -140,12 +142,12 @@ impl Connection {
         &mut self,
         mut attaching: Attaching,
         kind: Kind,
-        ground: Option<Ground>,
+        grant: Option<LinkGrant>,
     ) -> bool {
         let (id, session, role) = (attaching.link, attaching.session, attaching.role);
         let takes_settled = attaching.snd_settle_mode == SenderSettleMode::Settled;
         let accept = Accept {
-            max_message_size: Some(kind.max_message_size(role, &self.context.edge.limits())),
+            max_message_size: Some(kind.max_message_size(role, &self.edge.limits())),
             ignore_outcomes: !kind.heeds_outcomes(),
             ..Accept::as_asked(&mut attaching)
         };
@@ -161,11 +163,12 @@ impl Connection {
             outbox: std::collections::VecDeque::new(),
             held: 0,
             takes_settled: takes_settled && role == Role::Receiver,
-            ground: ground.map(Box::new),
+            grant: grant.map(Box::new),
             _open: open,
         };
-        if matches!(link.kind, Kind::Replies(..)) {
-            self.replies.insert(id);
+        if let Kind::Replies(service, address) = &link.kind {
+            self.replies
+                .insert(*service, session, address.as_deref(), id);
         }
         self.links.insert(id, link);
         if role == Role::Sender {
@@ -179,7 +182,7 @@ impl Connection {
         let address = address_of(attaching).unwrap_or_default();
         let address: String = address.chars().take(260).collect();
         let code = refusal.code();
-        tracing::warn!(%peer, address, %code, "link refused: {refusal}");
+        tracing::warn!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
         metrics::link_refused(code.name());
         let told = match Address::parse_with(&address, Ids::Plain) {
             Some(Address::Device(..)) => error::device_link(refusal),
@@ -195,34 +198,35 @@ impl Connection {
         self.detached(id);
     }
 
-    /// A link is gone, whoever did it.
+    /// Cleans up after a link that either side has detached.
     pub(super) fn detached(&mut self, id: LinkId) {
         let Some(link) = self.links.remove(&id) else {
-            self.device_link_given_up(id);
+            self.on_pending_link_detached(id);
             return;
         };
         match link.kind {
             Kind::Device(identity, node, role) => {
-                self.device_link_gone(&identity, node, role, id);
+                self.on_device_link_detached(&identity, node, role, id);
             }
-            Kind::Replies(..) => {
-                self.replies.remove(&id);
+            Kind::Replies(service, address) => {
+                self.replies
+                    .remove(service, link.session, address.as_deref(), id);
             }
             _ => {}
         }
     }
 
-    /// Ends the service links whose ground is gone, or what they read for.
-    pub(super) fn uphold(&mut self) {
-        let (grants, context) = (&self.grants, &self.context);
+    /// Ends the service links whose authorization or consumer group is gone.
+    pub(super) fn revalidate(&mut self) {
+        let (grants, edge) = (&self.grants, &self.edge);
         let mut valid = ValidTokens::default();
         let gone: Vec<(LinkId, Refusal)> = self
             .links
             .iter_mut()
             .filter_map(|(id, link)| {
-                let upheld = grants.uphold(&context.edge, link.ground.as_mut()?, &mut valid);
-                let refusal = upheld.and_then(|()| match &link.kind {
-                    Kind::Events(reader) => find_group(&context.hub, &reader.group).map(drop),
+                let revalidated = grants.revalidate(edge, link.grant.as_mut()?, &mut valid);
+                let refusal = revalidated.and_then(|()| match &link.kind {
+                    Kind::Events(reader) => find_group(edge.client(), &reader.group).map(drop),
                     _ => Ok(()),
                 });
                 Some((*id, refusal.err()?))
@@ -230,7 +234,7 @@ impl Connection {
             .collect();
         if let Some((_, refusal)) = gone.first() {
             let peer = &self.peer;
-            tracing::info!(%peer, links = gone.len(), "link ended: {refusal}");
+            tracing::info!(hub = self.hub_label(), %peer, links = gone.len(), "link ended: {refusal}");
         }
         for (id, refusal) in gone {
             self.end_link(id, &refusal);
@@ -300,7 +304,7 @@ mod tests {
     fn receiver(own: &str) -> Attaching {
         Attaching {
             link: LinkId::for_test(0),
-            session: SessionId::for_test(),
+            session: SessionId::for_test(0),
             name: "replies".to_owned(),
             role: Role::Receiver,
             source: None,

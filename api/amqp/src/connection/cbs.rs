@@ -20,14 +20,14 @@ use crate::request::{ReplyTo, property};
 
 /// How long a token waits for its partition to have a leader. SDKs take every refusal for a wrong token, and
 /// do not try again; the most patient one waits for 120 s.
-const PATIENCE: Duration = Duration::from_secs(100);
-const AGAIN: Duration = Duration::from_millis(250);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Tokens of a connection that may wait: fewer than the requests that `$cbs` takes at a time, so that other
 /// devices of a gateway go on.
-pub(super) const PATIENT: usize = 16;
+pub(super) const MAX_WAITING_TOKENS: usize = 16;
 
 /// An identity that a token may be for, and its session on the connection.
-pub(super) type Reading = (Identity, Option<Arc<Session>>);
+pub(super) type Candidate = (Identity, Option<Arc<Session>>);
 
 impl Connection {
     /// A token has been put. The request is settled before it is answered: uamqp waits for that.
@@ -54,6 +54,7 @@ impl Connection {
         }
         let token = token_of(&message.body).ok_or_else(|| invalid("the body must be a token"))?;
         let subject = Subject::of(&token)?;
+        self.bind_by_token(&token)?;
         self.check_room(&subject)?;
         Ok((subject, token))
     }
@@ -64,8 +65,8 @@ impl Connection {
         if self.grants.has_room(subject, most) {
             return Ok(());
         }
-        // Tokens run out without a sound.
-        self.look();
+        // Expired tokens may still be counted.
+        self.revalidate_if_due();
         if self.grants.has_room(subject, most) {
             return Ok(());
         }
@@ -77,7 +78,7 @@ impl Connection {
 
     /// Keeps a policy's token. Devices that connected with an earlier one for the same go on with it.
     pub(super) fn policy_put(&mut self, scope: Scope, token: String) -> Result<(), Refusal> {
-        let edge = &self.context.edge;
+        let edge = &self.edge;
         self.grants
             .keep_policy(edge, token.clone(), scope.clone())?;
         self.unproven_since = None;
@@ -91,21 +92,22 @@ impl Connection {
             }
         }
         for session in sessions {
-            self.begin(renew(session, Credential::Sas(token.clone())));
+            self.start_work(renew(session, Credential::Sas(token.clone())));
         }
         Ok(())
     }
 
     /// Checks a device's token; a session that it has here goes on with it.
     fn check_token(&self, to: ReplyTo, accepted: i32, bearer: Bearer, token: String) {
-        let edge = self.context.edge.clone();
-        let readings = self.readings(bearer);
+        let edge = self.edge.clone();
+        let candidates = self.candidates(bearer);
         let patience = Arc::clone(&self.patience);
-        self.begin(async move {
-            // Whoever gets none is told at once that the hub is not there.
+        self.start_work(async move {
+            // Without a permit, a token is refused at once if its partition has no leader.
             let patience = patience.try_acquire_owned().ok();
-            let until = Instant::now() + patience.as_ref().map_or(Duration::ZERO, |_| PATIENCE);
-            let (identity, result) = proved(&edge, readings, &token, until).await;
+            let until =
+                Instant::now() + patience.as_ref().map_or(Duration::ZERO, |_| LEADER_TIMEOUT);
+            let (identity, result) = proved(&edge, candidates, &token, until).await;
             Done::Token {
                 to,
                 accepted,
@@ -116,15 +118,15 @@ impl Connection {
         });
     }
 
-    /// Whom a token can speak for, the likelier one first, each with its session here.
-    pub(super) fn readings(&self, bearer: Bearer) -> (Reading, Option<Reading>) {
-        let (first, second) = bearer.readings(|identity| self.is_known(identity));
-        let reading = |identity: Identity| {
+    /// The identities that a token may be for, the likelier one first, each with its session here.
+    pub(super) fn candidates(&self, bearer: Bearer) -> (Candidate, Option<Candidate>) {
+        let (first, second) = bearer.candidates(|identity| self.is_known(identity));
+        let candidate = |identity: Identity| {
             let device = self.devices.get(&identity);
             let session = device.and_then(|device| device.session.clone());
             (identity, session)
         };
-        (reading(first), second.map(reading))
+        (candidate(first), second.map(candidate))
     }
 
     /// Whether this device, or the device of this module, is here or has put a token of its own.
@@ -159,7 +161,7 @@ impl Connection {
             Err(refusal) => {
                 let peer = &self.peer;
                 let code = refusal.code();
-                tracing::warn!(%peer, %code, "token refused: {refusal}");
+                tracing::warn!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
                 (
                     i32::from(code.http_status()),
                     format!("{}: {refusal}", code.name()),
@@ -179,7 +181,7 @@ impl Connection {
 pub(super) async fn renew(session: Arc<Session>, credential: Credential) -> Done {
     if let Err(refusal) = session.renew(credential).await {
         let id = session.identity();
-        tracing::info!(%id, "a session does not go on with the newer token: {refusal}");
+        tracing::info!(hub = session.hub_label(), %id, "a session does not go on with the newer token: {refusal}");
     }
     Done::Nothing
 }
@@ -203,19 +205,19 @@ fn accepted(name: &str) -> i32 {
 /// the first counts, unless only the second identity knows the token.
 pub(super) async fn proved(
     edge: &Edge,
-    (first, second): (Reading, Option<Reading>),
+    (first, second): (Candidate, Option<Candidate>),
     token: &str,
     until: Instant,
 ) -> (Identity, Result<Timestamp, Refusal>) {
     let (identity, session) = first;
-    let refusal = match patiently(edge, &identity, session, token, until).await {
+    let refusal = match verify_with_retry(edge, &identity, session, token, until).await {
         Err(refusal) if !refusal.is_transient() => refusal,
         result => return (identity, result),
     };
     let Some((other, session)) = second else {
         return (identity, Err(refusal));
     };
-    match patiently(edge, &other, session, token, until).await {
+    match verify_with_retry(edge, &other, session, token, until).await {
         Ok(expires_at) => (other, Ok(expires_at)),
         // The first identity does not know the token, and the second one does.
         Err(next) if is_unauthorized(&refusal) && !is_unauthorized(&next) => (other, Err(next)),
@@ -229,7 +231,7 @@ fn is_unauthorized(refusal: &Refusal) -> bool {
 }
 
 /// Has a device's leader check a token, and waits for one while there is none.
-async fn patiently(
+async fn verify_with_retry(
     edge: &Edge,
     identity: &Identity,
     mut session: Option<Arc<Session>>,
@@ -249,7 +251,7 @@ async fn patiently(
         match result.as_ref().map_err(Refusal::code) {
             Err(ErrorCode::ServiceUnavailable) if Instant::now() < until => {
                 has_waited = true;
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
             // The session was given up meanwhile. The token is as good as before.
             Err(ErrorCode::ConnectionForcefullyClosedOnNewConnection)

@@ -16,8 +16,8 @@ impl Connection {
             Ok(read) => read,
             Err(refusal) => return self.outcome(link, id, Err(refusal)),
         };
-        let hub = self.context.hub.clone();
-        self.begin(async move {
+        let hub = self.edge.client().clone();
+        self.start_work(async move {
             let enqueued = enqueue(&hub, addressed, draft).await;
             drop(held);
             Done::Outcome {

@@ -1,4 +1,4 @@
-//! What the hub has for a device becomes deliveries, and answers to methods come back.
+//! Delivers messages, methods and desired properties to devices, and takes their answers to methods.
 
 use std::sync::Arc;
 
@@ -16,10 +16,11 @@ use crate::codec::{Encode as _, Map};
 use crate::engine::{self, Outgoing};
 use crate::message;
 
-/// Deliveries of one device that wait for credit; with so many the hub keeps the next ones. All messages that it holds
+/// Deliveries of one device that may wait for credit; the hub holds further ones back. All messages that it holds
 /// have room, so that one whose lock has lapsed is replaced.
 const MOST_WAITING: usize = 64;
-/// The hub lets a session hold so many messages at a time (`WINDOW` of its courier); the oldest of more has lapsed.
+/// Messages that the hub lets a session hold at a time (the window of its delivery pump); beyond that the oldest lock
+/// has expired.
 const MESSAGES_HELD: usize = 48;
 
 impl Connection {
@@ -29,7 +30,7 @@ impl Connection {
         session: Arc<Session>,
         delivery: Delivery,
     ) {
-        self.hand_over(&identity, delivery);
+        self.deliver_to_device(&identity, delivery);
         let full = self.full(&identity);
         self.watch(identity, session, full);
     }
@@ -48,7 +49,7 @@ impl Connection {
     }
 
     /// Sends something on the link that it is for, or keeps it until that is attached.
-    pub(super) fn hand_over(&mut self, identity: &Identity, delivery: Delivery) {
+    pub(super) fn deliver_to_device(&mut self, identity: &Identity, delivery: Delivery) {
         if let Some(device) = self.devices.get_mut(identity)
             && device.is_early(&delivery)
         {

@@ -34,19 +34,22 @@ impl Connection {
             if device.session.is_some() {
                 self.subscribe(&identity, attaching);
             } else {
+                self.pending_links.insert(attaching.link, identity);
                 device.waiting.push(attaching);
             }
             return Ok(());
         }
-        let (shown, scope) = self.grants.credential(&self.context.edge, &identity);
+        let (shown, scope) = self.grants.credential(&self.edge, &identity);
         if matches!(shown, Credential::None) {
-            // Whoever has nothing to show for an identity does not hear whether there is one.
+            // Refused before the registry is read, so that clients without credentials cannot probe for ids.
             return Err(Refusal::new(
                 ErrorCode::IotHubUnauthorized,
                 "no token for this identity was put on $cbs, and no certificate shown",
             ));
         }
+        self.bind_by_address(address_of(&attaching).unwrap_or_default());
         let model_id = model_id(&attaching);
+        self.pending_links.insert(attaching.link, identity.clone());
         let device = Device {
             scope,
             waiting: vec![attaching],
@@ -58,7 +61,7 @@ impl Connection {
     }
 
     fn connect(&self, identity: Identity, credential: Credential, model_id: Option<String>) {
-        let edge = self.context.edge.clone();
+        let edge = self.edge.clone();
         let request = ConnectRequest {
             credential,
             identity: identity.clone(),
@@ -69,7 +72,7 @@ impl Connection {
             clean_session: true,
             will: None,
         };
-        self.begin(async move {
+        self.start_work(async move {
             let result = edge.connect(request).await;
             Done::Connected { identity, result }
         });
@@ -80,12 +83,15 @@ impl Connection {
             return;
         };
         let waiting = std::mem::take(&mut device.waiting);
+        for attaching in &waiting {
+            self.pending_links.remove(&attaching.link);
+        }
         match result {
             Ok(session) => {
                 let session = Arc::new(session);
                 device.session = Some(Arc::clone(&session));
                 if let Some(newer) = device.renewed.take() {
-                    self.begin(renew(Arc::clone(&session), newer));
+                    self.start_work(renew(Arc::clone(&session), newer));
                 }
                 self.unproven_since = None;
                 let (peer, id) = (&self.peer, &identity);
@@ -94,7 +100,7 @@ impl Connection {
                 for attaching in waiting {
                     self.subscribe(&identity, attaching);
                 }
-                self.let_go_if_idle(&identity);
+                self.detach_if_idle(&identity);
             }
             Err(refusal) => {
                 self.devices.remove(&identity);
@@ -113,10 +119,10 @@ impl Connection {
         session: Arc<Session>,
         room: Option<oneshot::Receiver<()>>,
     ) {
-        self.begin(async move {
+        self.start_work(async move {
             let next = async {
                 if let Some(room) = room {
-                    // Its end is as good as its word.
+                    // A dropped sender means room, too.
                     let _ = room.await;
                 }
                 session.next_delivery().await
@@ -149,8 +155,9 @@ impl Connection {
         };
         // Counts among the device's links from now on: another one may go meanwhile.
         device.waiting.push(attaching.clone());
+        self.pending_links.insert(attaching.link, identity.clone());
         let identity = identity.clone();
-        self.begin(async move {
+        self.start_work(async move {
             let result = session
                 .subscribe(move |channels| channels.with(channel))
                 .await;
@@ -168,6 +175,7 @@ impl Connection {
         attaching: Attaching,
         result: Result<Channels, Refusal>,
     ) {
+        self.pending_links.remove(&attaching.link);
         let Some((node, device)) = self.node_of(identity, &attaching) else {
             return;
         };
@@ -179,7 +187,7 @@ impl Connection {
             Ok(_) => self.accept_device(identity, node, attaching),
             Err(refusal) => self.refuse(&attaching, &refusal),
         }
-        self.let_go_if_idle(identity);
+        self.detach_if_idle(identity);
     }
 
     fn accept_device(&mut self, identity: &Identity, node: DeviceNode, attaching: Attaching) {
@@ -199,12 +207,12 @@ impl Connection {
         {
             device.links.insert((node, role), id);
             for delivery in std::mem::take(&mut device.early) {
-                self.hand_over(identity, delivery);
+                self.deliver_to_device(identity, delivery);
             }
         }
     }
 
-    /// What a link of a device is for, and the device if it is still here.
+    /// The node of a device's link, and the device if it is still here.
     fn node_of(
         &mut self,
         identity: &Identity,
@@ -215,7 +223,7 @@ impl Connection {
     }
 
     /// A link that was attached is gone.
-    pub(super) fn device_link_gone(
+    pub(super) fn on_device_link_detached(
         &mut self,
         identity: &Identity,
         node: DeviceNode,
@@ -234,7 +242,7 @@ impl Connection {
             if let (Some(channel), Some(session)) = (channel(node, role), device.session.clone())
                 && !device.links.is_empty()
             {
-                self.begin(async move {
+                self.start_work(async move {
                     let unsubscribed = session.subscribe(move |all| all.without(channel)).await;
                     if let Err(refusal) = unsubscribed {
                         tracing::debug!(id = %session.identity(), "not unsubscribed: {refusal}");
@@ -243,26 +251,28 @@ impl Connection {
                 });
             }
         }
-        self.let_go_if_idle(identity);
+        self.detach_if_idle(identity);
     }
 
     /// A link that waited for its device is gone.
-    pub(super) fn device_link_given_up(&mut self, id: LinkId) {
-        for device in self.devices.values_mut() {
+    pub(super) fn on_pending_link_detached(&mut self, id: LinkId) {
+        if let Some(identity) = self.pending_links.remove(&id)
+            && let Some(device) = self.devices.get_mut(&identity)
+        {
             device.waiting.retain(|one| one.link != id);
         }
     }
 
     /// A device without links is not connected.
-    fn let_go_if_idle(&mut self, identity: &Identity) {
+    fn detach_if_idle(&mut self, identity: &Identity) {
         let idle = |device: &Device| device.session.is_some() && device.is_idle();
         if self.devices.get(identity).is_some_and(idle)
             && let Some(device) = self.devices.remove(identity)
             && let Some(session) = device.session
         {
-            self.begin(async move {
+            self.start_work(async move {
                 if let Some(queued) = device.queued {
-                    // What it sent before it went still counts.
+                    // Its last events are queued before the session ends.
                     let _ = queued.await;
                 }
                 session.detach(Departure::Clean).await;
@@ -289,7 +299,7 @@ impl Connection {
             return;
         };
         let (peer, id) = (&self.peer, identity);
-        tracing::info!(%peer, %id, "session ended: {reason}");
+        tracing::info!(hub = self.hub_label(), %peer, %id, "session ended: {reason}");
         let why = error::error(&Refusal::new(reason.code(), reason.to_string()));
         for link in device.links.values() {
             let _ = self.engine.detach(*link, Some(why.clone()));
@@ -299,7 +309,7 @@ impl Connection {
             let _ = self.engine.refuse(attaching.link, why.clone());
         }
         if let Some(session) = device.session {
-            self.begin(async move {
+            self.start_work(async move {
                 session.detach(Departure::Lost).await;
                 Done::Nothing
             });

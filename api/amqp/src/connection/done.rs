@@ -1,4 +1,4 @@
-//! What work comes to.
+//! Asynchronous operations of a connection, and the dispatch of their results.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -13,7 +13,8 @@ use super::Connection;
 use crate::backlog::Held;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, DeliveryId, LinkId};
-use crate::grants::Ground;
+use crate::error;
+use crate::grants::LinkGrant;
 use crate::link::Service;
 use crate::link::reader::Reader;
 use crate::request::ReplyTo;
@@ -21,7 +22,7 @@ use crate::request::ReplyTo;
 /// A piece of work.
 pub(crate) type Work = Pin<Box<dyn Future<Output = Done> + Send>>;
 
-/// What it came to.
+/// The result of an operation.
 #[derive(Debug)]
 pub(crate) enum Done {
     /// A device has its session, or not.
@@ -29,7 +30,7 @@ pub(crate) enum Done {
         identity: Identity,
         result: Result<Session, Refusal>,
     },
-    /// What a link needs is subscribed to.
+    /// The subscription that a link needs was made, or refused.
     Subscribed {
         identity: Identity,
         attaching: Box<Attaching>,
@@ -93,28 +94,30 @@ pub(crate) enum Done {
         result: Result<EventPage, HubError>,
     },
     /// A reader of events has its place, or not.
-    Seated {
+    LeaseAcquired {
         attaching: Box<Attaching>,
-        ground: Box<Ground>,
+        grant: Box<LinkGrant>,
         result: Result<Box<Reader>, HubError>,
     },
     /// A reader has lost its place.
-    Displaced { link: LinkId, why: HubError },
+    Evicted { link: LinkId, why: HubError },
     /// Feedback was looked for.
     Feedback {
         link: LinkId,
         result: Result<Option<ReceivedFeedback>, HubError>,
     },
+    /// The connection's hub was deleted.
+    HubDeleted(Refusal),
     /// Nothing to do any more.
     Nothing,
 }
 
 impl Connection {
-    pub(super) fn begin(&self, work: impl Future<Output = Done> + Send + 'static) {
+    pub(super) fn start_work(&self, work: impl Future<Output = Done> + Send + 'static) {
         self.work.push(Box::pin(work));
     }
 
-    pub(super) fn done(&mut self, done: Done) {
+    pub(super) fn on_done(&mut self, done: Done) {
         match done {
             Done::Connected { identity, result } => self.connected(identity, result),
             Done::Subscribed {
@@ -166,13 +169,14 @@ impl Connection {
                 answer,
             } => self.reply(service, to, answer),
             Done::Page { link, result } => self.page(link, result),
-            Done::Seated {
+            Done::LeaseAcquired {
                 attaching,
-                ground,
+                grant,
                 result,
-            } => self.seated(*attaching, *ground, result),
-            Done::Displaced { link, why } => self.displaced(link, why),
+            } => self.on_lease_acquired(*attaching, *grant, result),
+            Done::Evicted { link, why } => self.on_evicted(link, why),
             Done::Feedback { link, result } => self.feedback_found(link, result),
+            Done::HubDeleted(refusal) => self.close(error::error(&refusal)),
             Done::Nothing => {}
         }
     }

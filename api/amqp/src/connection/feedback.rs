@@ -15,7 +15,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 impl Connection {
     /// Looks for a batch if the client takes one.
-    pub(super) fn look_for_feedback(&mut self, id: LinkId) {
+    pub(super) fn poll_feedback(&mut self, id: LinkId) {
         let available = self.engine.available(id);
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -27,8 +27,8 @@ impl Connection {
             return;
         }
         feedback.looking = true;
-        let hub = self.context.hub.clone();
-        self.begin(async move {
+        let hub = self.edge.client().clone();
+        self.start_work(async move {
             let mut result = hub.receive_feedback().await;
             if matches!(result, Ok(None)) || result.as_ref().is_err_and(HubError::is_transient) {
                 tokio::time::sleep(PAUSE).await;
@@ -59,7 +59,7 @@ impl Connection {
                 let outgoing = Outgoing {
                     tag: Some(*received.lock.as_bytes()),
                     token,
-                    ..Outgoing::new(message::feedback(&self.context.edge.hub(), &received))
+                    ..Outgoing::new(message::feedback(&self.edge.hub(), &received))
                 };
                 self.send(id, outgoing, None);
             }
@@ -68,6 +68,6 @@ impl Connection {
             }
             Ok(None) | Err(_) => {}
         }
-        self.look_for_feedback(id);
+        self.poll_feedback(id);
     }
 }

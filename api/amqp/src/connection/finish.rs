@@ -20,12 +20,12 @@ impl Connection {
                     metrics::refused("Protocol");
                 }
                 let why = error.description.unwrap_or_default();
-                tracing::warn!(%peer, condition = %error.condition, "connection ended: {why}");
+                tracing::warn!(hub = self.hub_label(), %peer, condition = %error.condition, "connection ended: {why}");
             }
             (Side::Client, Some(error)) => {
                 let why = error.description.unwrap_or_default();
                 let why: String = why.chars().take(200).collect();
-                tracing::info!(%peer, condition = %error.condition, "connection closed by the client: {why}");
+                tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "connection closed by the client: {why}");
             }
             (_, None) => tracing::debug!(%peer, "connection closed"),
         }
@@ -38,8 +38,8 @@ impl Connection {
         } else {
             Departure::Lost
         };
-        // What came right before the end may not have begun yet. Telemetry is in the hub's queue then, if
-        // that has room; outcomes and answers have no place to go.
+        // Operations for the last frames may not have been polled yet. Telemetry is in the hub's queue then, if that
+        // has room; outcomes and answers have no place to go.
         while let Some(Some(_)) = unconstrained(self.work.next()).now_or_never() {}
         self.work.clear();
         self.links.clear();

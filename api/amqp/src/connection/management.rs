@@ -22,26 +22,27 @@ use crate::request::{ReplyTo, property};
 /// The epoch of sequence numbers that were given out in one region only.
 const NO_EPOCH: i32 = -1;
 
-/// What can be asked about.
-enum Question {
+/// The subject of a management request.
+enum ManagementSubject {
     Stream,
     Partition(PartitionId),
 }
 
 impl Connection {
-    pub(super) fn question(&mut self, delivery: &Delivery, held: Held) {
+    pub(super) fn on_management_request(&mut self, delivery: &Delivery, held: Held) {
         let Some((to, message)) = self.request(delivery, held) else {
             return;
         };
         let name = property(&message, "name").unwrap_or_default().to_owned();
-        let shown = self.token_shown(&message);
-        let asked = self.may_ask(&name, shown);
-        let asked = asked.and_then(|()| question(&message, self.context.hub.partition_count()));
+        let shown = self.accept_inline_token(&message);
+        let asked = self.authorize_management(&name, shown);
+        let asked =
+            asked.and_then(|()| parse_subject(&message, self.edge.client().partition_count()));
         match asked {
             Ok(question) => {
-                let hub = self.context.hub.clone();
-                self.begin(async move {
-                    let answer = match answer(&hub, &name, question).await {
+                let hub = self.edge.client().clone();
+                self.start_work(async move {
+                    let answer = match read_properties(&hub, &name, question).await {
                         Ok(map) => to.answer(200, "OK", &Value::Map(map)),
                         Err(error) => refused(&to, &Refusal::from(error)),
                     };
@@ -54,7 +55,7 @@ impl Connection {
             }
             Err(refusal) => {
                 let peer = &self.peer;
-                tracing::info!(%peer, code = %refusal.code(), "question refused: {refusal}");
+                tracing::info!(hub = self.hub_label(), %peer, code = %refusal.code(), "question refused: {refusal}");
                 let answer = refused(&to, &refusal);
                 self.reply(Service::Management, to, answer);
             }
@@ -87,7 +88,7 @@ impl Connection {
     /// Takes the token that comes with a question as if it had been put on `$cbs`: .NET's client puts none there
     /// before it asks. Source: azure-sdk-for-net, `AmqpConnectionScope.cs` (`CreateManagementLinkAsync`),
     /// `AmqpMessageConverter.cs` (`CreateEventHubPropertiesRequest`).
-    fn token_shown(&mut self, message: &Message) -> Result<(), Refusal> {
+    fn accept_inline_token(&mut self, message: &Message) -> Result<(), Refusal> {
         let Some(token) = property(message, "security_token") else {
             return Ok(());
         };
@@ -95,6 +96,7 @@ impl Connection {
             return Ok(());
         }
         let subject = Subject::of(token)?;
+        self.bind_by_token(token)?;
         self.check_room(&subject)?;
         match subject {
             Subject::Policy(scope) => self.policy_put(scope, token.to_owned()),
@@ -106,24 +108,27 @@ impl Connection {
     }
 
     /// A token that came along and is none does no harm where an earlier one does.
-    fn may_ask(&self, name: &str, shown: Result<(), Refusal>) -> Result<(), Refusal> {
+    fn authorize_management(&self, name: &str, shown: Result<(), Refusal>) -> Result<(), Refusal> {
+        if !self.grants.has_policies() && shown.as_ref().is_err_and(Refusal::is_misdirected) {
+            return shown;
+        }
         self.check_stream(name)?;
-        let ground = self.ground(&[name, "$management"]);
-        ground
+        let grant = self.authorize_link(&[name, "$management"]);
+        grant
             .map(drop)
             .map_err(|refusal| shown.err().unwrap_or(refusal))
     }
 
     pub(super) fn check_stream(&self, name: &str) -> Result<(), Refusal> {
-        if self.context.edge.is_event_stream(name) {
+        if self.edge.is_event_stream(name) {
             return Ok(());
         }
-        if self.context.hub.partition_count() == 0 {
+        if self.edge.client().partition_count() == 0 {
             // Clients would take the answer below for final.
             let reason = "this node does not know its hub yet";
             return Err(Refusal::new(ErrorCode::ServiceUnavailable, reason));
         }
-        let hub = self.context.edge.hub();
+        let hub = self.edge.hub();
         let known_to = self.grants.has_policies().then_some(&hub);
         Err(entity::no_stream(name, known_to))
     }
@@ -138,13 +143,13 @@ fn refused(to: &ReplyTo, refusal: &Refusal) -> bytes::Bytes {
     to.answer(status, &format!("{}: {refusal}", code.name()), &Value::Null)
 }
 
-fn question(message: &Message, partitions: u16) -> Result<Question, Refusal> {
+fn parse_subject(message: &Message, partitions: u16) -> Result<ManagementSubject, Refusal> {
     let invalid = |reason: &str| Refusal::new(ErrorCode::ArgumentInvalid, reason);
     if property(message, "operation") != Some("READ") {
         return Err(invalid("the operation must be READ"));
     }
     match property(message, "type") {
-        Some("com.microsoft:eventhub") => Ok(Question::Stream),
+        Some("com.microsoft:eventhub") => Ok(ManagementSubject::Stream),
         Some("com.microsoft:partition") => {
             let own = message.application_properties.as_ref();
             let asked = own.and_then(|own| own.get("partition"));
@@ -152,7 +157,7 @@ fn question(message: &Message, partitions: u16) -> Result<Question, Refusal> {
             let number = name.parse().ok().map(PartitionId);
             let partition = number.ok_or_else(|| entity::no_partition(&name, partitions))?;
             entity::check_partition(partition, partitions)?;
-            Ok(Question::Partition(partition))
+            Ok(ManagementSubject::Partition(partition))
         }
         _ => Err(invalid(
             "the type must be com.microsoft:eventhub or com.microsoft:partition",
@@ -160,9 +165,13 @@ fn question(message: &Message, partitions: u16) -> Result<Question, Refusal> {
     }
 }
 
-async fn answer(hub: &HubClient, name: &str, question: Question) -> Result<Map, HubError> {
+async fn read_properties(
+    hub: &HubClient,
+    name: &str,
+    question: ManagementSubject,
+) -> Result<Map, HubError> {
     match question {
-        Question::Stream => {
+        ManagementSubject::Stream => {
             let count = hub.partition_count();
             let ids = (0..count).map(|number| number.to_string());
             Ok(Map::new()
@@ -176,7 +185,7 @@ async fn answer(hub: &HubClient, name: &str, question: Question) -> Result<Map, 
                 // (`newEventHubProperties`). Above 1 stands for replication between regions.
                 .string("georeplication_factor", 1_i32))
         }
-        Question::Partition(partition) => {
+        ManagementSubject::Partition(partition) => {
             let info = hub.partition_info(partition).await?;
             Ok(partition_map(name, partition, info))
         }

@@ -1,4 +1,4 @@
-//! Who the client is: what it says in SASL, and what becomes of it when nobody says anything.
+//! Authentication: SASL credentials, the deadline for unauthenticated clients, and periodic revalidation.
 //!
 //! Source: azure-iot-sdk-c, `iothub_service_client/src/iothub_messaging_ll.c` (`createAuthCid`).
 
@@ -8,7 +8,7 @@ use roost_edge::Refusal;
 use roost_model::{ErrorCode, Identity, SymmetricKey, Timestamp, encode_resource, sign};
 
 use super::cbs::proved;
-use super::{Connection, Done, LOOK};
+use super::{Connection, Done, REVALIDATION_INTERVAL};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::sasl::SaslCode;
 use crate::grants::{Bearer, Scope, Subject};
@@ -26,7 +26,7 @@ impl Connection {
             // A token follows, or the links are refused.
             Credentials::Anonymous => self.engine.authenticate(SaslCode::Ok),
             Credentials::External { .. } if self.grants.has_certificates() => {
-                // Whose it is shows when a device attaches.
+                // The certificate is verified when a device attaches.
                 self.engine.authenticate(SaslCode::Ok);
             }
             Credentials::External { .. } => self.authenticated(Err(Refusal::new(
@@ -41,14 +41,21 @@ impl Connection {
 
     /// `{policy}@sas.root.{hub}` and `{device}@sas.{hub}` with a token; a policy's name with its key.
     fn plain(&mut self, authcid: &str, password: String) {
-        let edge = &self.context.edge;
-        let kept = match Subject::of(&password) {
+        let subject = Subject::of(&password);
+        if subject.is_ok()
+            && let Err(refusal) = self.bind_by_token(&password)
+        {
+            return self.authenticated(Err(refusal));
+        }
+        let kept = match subject {
             Ok(Subject::Device(bearer)) => return self.prove(bearer, password),
-            Ok(Subject::Policy(scope)) => self.grants.keep_policy(edge, password, scope),
+            Ok(Subject::Policy(scope)) => self.grants.keep_policy(&self.edge, password, scope),
             Err(refusal) => {
                 let policy = authcid.split('@').next().unwrap_or(authcid);
                 let key = SymmetricKey::from_base64(&password).map_err(|_| refusal);
                 key.and_then(|key| {
+                    self.bind_by_key(policy, &key);
+                    let edge = &self.edge;
                     let resource = encode_resource(&edge.hub(), &[]);
                     let expires_at = edge.now().saturating_add(KEY_LIFETIME);
                     let token = sign(&resource, &key, expires_at, Some(policy));
@@ -61,10 +68,10 @@ impl Connection {
 
     /// Asks a device's leader about its password.
     fn prove(&self, bearer: Bearer, token: String) {
-        let edge = self.context.edge.clone();
-        let readings = self.readings(bearer);
-        self.begin(async move {
-            let (identity, result) = proved(&edge, readings, &token, Instant::now()).await;
+        let edge = self.edge.clone();
+        let candidates = self.candidates(bearer);
+        self.start_work(async move {
+            let (identity, result) = proved(&edge, candidates, &token, Instant::now()).await;
             Done::Proved {
                 identity,
                 token,
@@ -93,7 +100,7 @@ impl Connection {
             }
             Err(refusal) => {
                 let (peer, code) = (&self.peer, refusal.code());
-                tracing::warn!(%peer, %code, "connection refused: {refusal}");
+                tracing::warn!(hub = self.hub_label(), %peer, %code, "connection refused: {refusal}");
                 metrics::refused(code.name());
                 if refusal.is_transient() {
                     SaslCode::SysTemp
@@ -110,7 +117,7 @@ impl Connection {
         let mut next = self.engine.next_deadline();
         // Asked again and again, and a gateway has tens of thousands of links: they are not looked through.
         if self.grants.has_policies() || self.by_password {
-            next = next.min(self.last_look + LOOK);
+            next = next.min(self.last_revalidation + REVALIDATION_INTERVAL);
         }
         match self.unproven_since {
             Some(since) => next.min(since + self.context.config.proof_timeout),
@@ -121,7 +128,7 @@ impl Connection {
     pub(super) fn on_deadline(&mut self) {
         let now = Instant::now();
         self.engine.on_deadline(now);
-        self.look();
+        self.revalidate_if_due();
         let overdue = |since: Instant| now >= since + self.context.config.proof_timeout;
         if self.unproven_since.is_some_and(overdue) {
             self.unproven_since = None;
@@ -130,7 +137,7 @@ impl Connection {
         }
     }
 
-    /// A stranger gets to fill no memory with sessions.
+    /// Limits the sessions of an unauthenticated client.
     pub(super) fn session_begun(&mut self) {
         let stranger = self.unproven_since.is_some();
         if stranger && self.engine.sessions() > limits::MAX_UNPROVEN_SESSIONS {
@@ -143,15 +150,15 @@ impl Connection {
         }
     }
 
-    /// Lets go of what nothing speaks for any more, unless it was looked at a moment ago.
-    pub(super) fn look(&mut self) {
+    /// Ends the links and drops the tokens that are no longer valid; at most once per interval.
+    pub(super) fn revalidate_if_due(&mut self) {
         let now = Instant::now();
-        if now < self.last_look + LOOK {
+        if now < self.last_revalidation + REVALIDATION_INTERVAL {
             return;
         }
-        self.last_look = now;
-        self.uphold();
-        self.grants.forget_expired(self.context.edge.now());
+        self.last_revalidation = now;
+        self.revalidate();
+        self.grants.forget_expired(self.edge.now());
         if !self.grants.is_empty() || !self.devices.is_empty() {
             return;
         }
@@ -167,7 +174,7 @@ impl Connection {
     pub(super) fn close(&mut self, why: AmqpError) {
         let (peer, condition) = (&self.peer, &why.condition);
         let text = why.description.as_deref().unwrap_or_default();
-        tracing::info!(%peer, %condition, "connection closed: {text}");
+        tracing::info!(hub = self.hub_label(), %peer, %condition, "connection closed: {text}");
         self.engine.close(Instant::now(), Some(why));
     }
 }

@@ -18,7 +18,7 @@ use super::sending::too_large;
 use super::{Connection, Done, HIGH_WATER};
 use crate::address::EventsNode;
 use crate::engine::{Attaching, LinkId, Outgoing, SendError};
-use crate::grants::Ground;
+use crate::grants::LinkGrant;
 use crate::link::Kind;
 use crate::link::reader::{PAGE, Reader};
 use crate::message::{ReaderInfo, event, reader_info};
@@ -38,10 +38,9 @@ impl Connection {
     ) -> Result<(), Refusal> {
         self.check_stream(&node.entity)?;
         let path = events_path(node);
-        let ground = self.ground(&path.each_ref().map(String::as_str))?;
-        let context = &self.context;
-        let group = find_group(&context.hub, &node.group)?;
-        entity::check_partition(node.partition, context.hub.partition_count())?;
+        let grant = self.authorize_link(&path.each_ref().map(String::as_str))?;
+        let group = find_group(self.edge.client(), &node.group)?;
+        entity::check_partition(node.partition, self.edge.client().partition_count())?;
         let filter = attaching
             .source
             .as_ref()
@@ -51,42 +50,42 @@ impl Connection {
         let wants_info = attaching
             .desired_capabilities
             .contains("com.microsoft:enable-receiver-runtime-metric");
-        let (hub, partition) = (context.hub.clone(), node.partition);
+        let (hub, partition) = (self.edge.client().clone(), node.partition);
         let level = number(&attaching, "com.microsoft:epoch");
         let name = name_of(&attaching).to_owned();
-        self.begin(async move {
+        self.start_work(async move {
             let result = async {
-                // Whoever asks for a place that does not exist takes nobody's seat, and where "only new ones" begins
-                // is settled before the client hears that it may read.
+                // The start is resolved first: an invalid position evicts no other reader, and "only new ones" is
+                // fixed before the client hears that it may read.
                 let from = hub.resolve_start(partition, from).await?;
-                let seat = hub.take_seat(partition, &group, level, &name).await?;
-                Ok(Reader::new(partition, group, from, wants_info, seat))
+                let lease = hub.acquire_lease(partition, &group, level, &name).await?;
+                Ok(Reader::new(partition, group, from, wants_info, lease))
             };
-            Done::Seated {
+            Done::LeaseAcquired {
                 result: result.await.map(Box::new),
                 attaching: Box::new(attaching),
-                ground: Box::new(ground),
+                grant: Box::new(grant),
             }
         });
         Ok(())
     }
 
     /// A reader has its place among the others, or not.
-    pub(super) fn seated(
+    pub(super) fn on_lease_acquired(
         &mut self,
         attaching: Attaching,
-        ground: Ground,
+        grant: LinkGrant,
         result: Result<Box<Reader>, HubError>,
     ) {
         let reader = match result {
             Ok(reader) => reader,
             Err(failed) => return self.refuse(&attaching, &failed.into()),
         };
-        let (id, displaced) = (attaching.link, reader.seat.displaced());
-        if self.accept(attaching, Kind::Events(reader), Some(ground)) {
-            self.begin(async move {
+        let (id, displaced) = (attaching.link, reader.lease.evicted());
+        if self.accept(attaching, Kind::Events(reader), Some(grant)) {
+            self.start_work(async move {
                 match displaced.await {
-                    Some(why) => Done::Displaced { link: id, why },
+                    Some(why) => Done::Evicted { link: id, why },
                     None => Done::Nothing,
                 }
             });
@@ -106,7 +105,7 @@ impl Connection {
 
     /// Sends what a reader has, and reads on when it has little.
     pub(super) fn pump(&mut self, id: LinkId) {
-        let now = self.context.edge.now();
+        let now = self.edge.now();
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
@@ -159,9 +158,9 @@ impl Connection {
             return;
         };
         reader.reading = true;
-        let hub = self.context.hub.clone();
+        let hub = self.edge.client().clone();
         let (partition, from) = (reader.partition, reader.from);
-        self.begin(async move {
+        self.start_work(async move {
             let result = hub.follow_events(partition, from, PAGE, WAIT).await;
             if result.as_ref().is_err_and(HubError::is_transient) {
                 tokio::time::sleep(RETRY).await;
@@ -193,16 +192,16 @@ impl Connection {
     }
 
     /// Another reader has taken the partition, or there are too many.
-    pub(super) fn displaced(&mut self, id: LinkId, why: HubError) {
+    pub(super) fn on_evicted(&mut self, id: LinkId, why: HubError) {
         if self.links.contains_key(&id) {
             let peer = &self.peer;
-            tracing::info!(%peer, "a reader has lost its place: {why}");
+            tracing::info!(hub = self.hub_label(), %peer, "a reader has lost its place: {why}");
             self.end_link(id, &why.into());
         }
     }
 }
 
-/// What other readers are told of who has a partition.
+/// The reader's name, which competing readers see in their errors.
 fn name_of(attaching: &Attaching) -> &str {
     let properties = attaching.properties.as_ref();
     let own = properties.and_then(|all| all.get("com.microsoft:receiver-name"));

@@ -45,7 +45,7 @@ impl Connection {
     /// Sends what waits for credit on a link.
     pub(super) fn credit(&mut self, id: LinkId) {
         self.flush(id);
-        self.look_for_feedback(id);
+        self.poll_feedback(id);
         self.pump(id);
     }
 
@@ -62,7 +62,7 @@ impl Connection {
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
-        // What becomes of deliveries that the client says nothing about.
+        // Outcomes of the deliveries that the client will not settle itself.
         let mut settled = Vec::new();
         let mut fits = true;
         while let Some((outgoing, request)) = link.outbox.pop_front() {
@@ -107,28 +107,15 @@ impl Connection {
 
     /// Sends an answer to the client's receiver for it.
     pub(super) fn reply(&mut self, service: Service, to: ReplyTo, answer: Bytes) {
-        match self.reply_link(service, &to) {
+        match self
+            .replies
+            .find(service, to.session, to.address.as_deref())
+        {
             Some(link) => self.send(link, Outgoing::new(answer), Some(to.request)),
             // The receiver may be on its way.
             None if self.orphans.len() < MAX_ORPHANS => self.orphans.push((service, to, answer)),
             None => {}
         }
-    }
-
-    /// The receiver of the same session that has the address; else one of the session; else any.
-    fn reply_link(&self, service: Service, to: &ReplyTo) -> Option<LinkId> {
-        let fits = |link: &Link| match &link.kind {
-            Kind::Replies(own, address) if *own == service => {
-                let same_address = to.address.is_some() && *address == to.address;
-                Some((link.session == to.session, same_address))
-            }
-            _ => None,
-        };
-        let candidates = self
-            .replies
-            .iter()
-            .filter_map(|id| Some((fits(self.links.get(id)?)?, *id)));
-        candidates.max().map(|(_, id)| id)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the client says about deliveries to it.
+//! Dispositions: the client's outcomes for deliveries to it.
 
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryFutureExt as _};
@@ -14,7 +14,7 @@ use crate::link::Kind;
 use crate::link::device::settlement;
 
 impl Connection {
-    /// What became of the delivery with this token. A client that settles second names it in `awaited`: it
+    /// Handles the outcome of the delivery with this token. A client that settles second names it in `awaited`: it
     /// waits until the hub has settled it, too, and hears whether it could.
     pub(super) fn disposition(
         &mut self,
@@ -38,7 +38,7 @@ impl Connection {
         let Some(delivery) = awaited else {
             return;
         };
-        self.begin(async move {
+        self.start_work(async move {
             let result = match settling {
                 Some(settling) => settling.await,
                 None => Ok(()),
@@ -68,7 +68,7 @@ impl Connection {
             }
             Kind::Feedback(feedback) => {
                 let lock = feedback.open.remove(&token)?;
-                let hub = self.context.hub.clone();
+                let hub = self.edge.client().clone();
                 let settling = tokio::spawn(async move {
                     let settled = hub.settle_feedback(lock, how).await;
                     settled.inspect_err(|error| {

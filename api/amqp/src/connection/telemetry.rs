@@ -14,7 +14,7 @@ use crate::engine::{Delivery, DeliveryId, LinkId};
 use crate::link::{Kind, Service};
 use crate::{error, message, metrics};
 
-/// What a link's kind says about its deliveries; a copy, so that the link is not borrowed.
+/// The kind of a link's deliveries; a copy, so that the link is not borrowed.
 enum Incoming {
     Request(Service),
     Device(Identity, DeviceNode),
@@ -39,7 +39,7 @@ impl Connection {
         };
         match incoming {
             Incoming::Request(Service::Cbs) => self.token_put(delivery, held),
-            Incoming::Request(Service::Management) => self.question(delivery, held),
+            Incoming::Request(Service::Management) => self.on_management_request(delivery, held),
             Incoming::Device(identity, DeviceNode::Events) => {
                 self.telemetry(&identity, delivery, held);
             }
@@ -73,9 +73,9 @@ impl Connection {
         };
         let (queued, next) = oneshot::channel();
         let before = device.queued.replace(next);
-        self.begin(async move {
+        self.start_work(async move {
             if let Some(before) = before {
-                // Its end is as good as its word.
+                // A dropped sender means room, too.
                 let _ = before.await;
             }
             let receipts = queue(&session, events).await;
@@ -93,9 +93,9 @@ impl Connection {
         });
     }
 
-    /// What a delivery holds, if that is not too much.
+    /// The events in a delivery, checked against the hub's limits.
     fn events(&self, delivery: &Delivery) -> Result<Vec<Event>, Refusal> {
-        let most = self.context.edge.limits().max_batch_messages;
+        let most = self.edge.limits().max_batch_messages;
         let unfolded = message::unfold(delivery.message_format, &delivery.payload, most);
         let mut events =
             unfolded.map_err(|invalid| Refusal::new(invalid.code(), invalid.to_string()))?;
@@ -106,7 +106,7 @@ impl Connection {
 
     /// A batch counts as one message with regard to its size.
     fn check(&self, events: &[Event]) -> Result<(), Refusal> {
-        let limits = self.context.edge.limits();
+        let limits = self.edge.limits();
         let too_large = |reason: String| Refusal::new(ErrorCode::MessageTooLarge, reason);
         if let Some(event) = events
             .iter()
@@ -153,7 +153,7 @@ async fn queue(session: &Session, events: Vec<Event>) -> Result<Vec<Receipt>, Re
     Ok(receipts)
 }
 
-/// What only the hub may say of an event.
+/// Removes the system properties that only the hub may set.
 fn strip(event: &mut Event) {
     event.system.retain(|(name, _)| name.is_device_settable());
 }

@@ -18,7 +18,7 @@ use crate::engine::{Delivery, Outgoing};
 const REPORTED: &str = "/properties/reported";
 const NOTIFICATIONS: &str = "/notifications/twin/properties/desired";
 
-/// What a device asks.
+/// A device's request about its twin.
 #[derive(Debug, PartialEq, Eq)]
 enum Request {
     Get,
@@ -30,8 +30,8 @@ enum Request {
     Notify(bool),
 }
 
-/// What it is told.
-struct Answered {
+/// The response to a twin request.
+struct TwinResponse {
     status: i32,
     version: Option<u64>,
     body: Vec<u8>,
@@ -59,7 +59,7 @@ impl Connection {
             }
         };
         let identity = identity.clone();
-        self.begin(async move {
+        self.start_work(async move {
             let done = match request {
                 Ok(request) => perform(&session, request).await,
                 Err(refusal) => Err(refusal),
@@ -134,14 +134,14 @@ fn request(message: &Message) -> Result<Request, Refusal> {
     }
 }
 
-async fn perform(session: &Session, request: Request) -> Result<Answered, Refusal> {
-    let plain = |status, version| Answered {
+async fn perform(session: &Session, request: Request) -> Result<TwinResponse, Refusal> {
+    let plain = |status, version| TwinResponse {
         status,
         version,
         body: Vec::new(),
     };
     match request {
-        Request::Get => Ok(Answered {
+        Request::Get => Ok(TwinResponse {
             status: 200,
             version: None,
             body: session.twin().await?,
@@ -167,10 +167,10 @@ async fn perform(session: &Session, request: Request) -> Result<Answered, Refusa
     }
 }
 
-fn refused(session: &Session, refusal: &Refusal) -> Answered {
+fn refused(session: &Session, refusal: &Refusal) -> TwinResponse {
     let (id, code) = (session.identity(), refusal.code());
     let tracking = Uuid::new_v4();
-    tracing::info!(%id, %tracking, %code, "twin request refused: {refusal}");
+    tracing::info!(hub = session.hub_label(), %id, %tracking, %code, "twin request refused: {refusal}");
     session.name_refusal(refusal, &tracking.to_string());
     let body = json!({
         "errorCode": code.number(),
@@ -178,7 +178,7 @@ fn refused(session: &Session, refusal: &Refusal) -> Answered {
         "message": refusal.to_string(),
         "timestampUtc": session.now().to_iso(),
     });
-    Answered {
+    TwinResponse {
         status: i32::from(code.http_status()),
         version: None,
         body: body.to_string().into_bytes(),
@@ -186,7 +186,7 @@ fn refused(session: &Session, refusal: &Refusal) -> Answered {
 }
 
 /// The C SDK looks at the types: the status is an int and the version a long.
-fn encode(correlation: Option<MessageId>, answered: Answered) -> Bytes {
+fn encode(correlation: Option<MessageId>, answered: TwinResponse) -> Bytes {
     let mut annotations = Map::new().symbol("status", answered.status);
     if let Some(version) = answered.version {
         annotations = annotations.symbol("version", long(version));

@@ -1,4 +1,4 @@
-//! What the host can do.
+//! The host's commands to the engine.
 
 mod accept;
 mod credit;

@@ -1,4 +1,4 @@
-//! What the engine says about itself and what it bears.
+//! The engine's identity, limits and timeouts.
 
 use std::time::Duration;
 

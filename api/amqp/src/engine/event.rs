@@ -1,4 +1,4 @@
-//! What the host hears from the engine.
+//! The engine's events for the host.
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ pub enum Event {
     /// The client authenticates; nothing more is read until
     /// [`authenticate`](super::Engine::authenticate).
     Authenticate {
-        /// What it says.
+        /// The client's credentials.
         credentials: Credentials,
         /// The host that it means.
         hostname: Option<String>,
@@ -36,9 +36,9 @@ pub enum Event {
         link: LinkId,
         /// The delivery.
         delivery: DeliveryId,
-        /// What the host gave with it.
+        /// The host's token for the delivery.
         token: u64,
-        /// What became of it, without texts and annotations.
+        /// The delivery's state, without texts and annotations.
         state: Option<DeliveryState>,
         /// Whether the receiver has forgotten it; so has the engine.
         settled: bool,
@@ -102,7 +102,7 @@ pub enum Side {
     Client,
 }
 
-/// What the client says about itself.
+/// The fields of the client's open frame.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Opened {
     /// Its name.

@@ -1,10 +1,10 @@
-//! What a client did wrong, and what that ends.
+//! Protocol violations, and whether they end a link, a session or the connection.
 
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{DecodeError, Symbol};
 use crate::frame::FrameError;
 
-/// What ends.
+/// The endpoint that a fault ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     /// The link with this handle on the channel of the frame.

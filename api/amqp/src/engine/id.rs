@@ -11,12 +11,9 @@ pub struct SessionId {
 
 #[cfg(test)]
 impl SessionId {
-    /// Some session.
-    pub(crate) fn for_test() -> SessionId {
-        SessionId {
-            channel: 0,
-            serial: 1,
-        }
+    /// A session on this channel.
+    pub(crate) fn for_test(channel: u16) -> SessionId {
+        SessionId { channel, serial: 1 }
     }
 }
 

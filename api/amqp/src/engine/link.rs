@@ -39,7 +39,7 @@ pub(super) enum LinkState {
     Detaching,
 }
 
-/// What our attach repeats of the client's.
+/// The fields of the client's attach that ours repeats.
 #[derive(Debug)]
 pub(super) struct PendingAttach {
     pub(super) name: String,
@@ -96,7 +96,7 @@ impl Link {
     }
 
     /// We have detached it: only the handle is taken until the client detaches it too.
-    pub(super) fn let_go(&mut self) {
+    pub(super) fn release_state(&mut self) {
         self.state = LinkState::Detaching;
         match &mut self.end {
             LinkEnd::Receiving(receiving) => receiving.partial = None,

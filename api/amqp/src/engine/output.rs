@@ -30,7 +30,7 @@ impl Output {
         }
     }
 
-    /// What the peer takes, as far as we would ever write.
+    /// Limits frames to the peer's maximum size, or to ours if that is smaller.
     pub(super) fn limit_frames(&mut self, peer_max_frame_size: u32) {
         self.max_frame_size = peer_max_frame_size.min(limits::MAX_FRAME_SIZE) as usize;
     }
@@ -74,7 +74,7 @@ impl Output {
 
     /// Writes a frame with an error in it. One that is too large loses what is for people, and then
     /// what is for programs; a condition always fits.
-    pub(super) fn farewell<T: Encode>(
+    pub(super) fn closing_frame<T: Encode>(
         &mut self,
         channel: u16,
         error: Option<AmqpError>,

@@ -14,7 +14,7 @@ use crate::frame::{self, Frame, FrameError, FrameKind, ProtocolHeader};
 use crate::limits;
 use crate::sasl::Mechanism;
 
-/// What is awaited from the client.
+/// The phase of the connection: the input that is expected next.
 #[derive(Debug)]
 pub(super) enum Phase {
     /// A protocol header. Clients without SASL begin with the one of AMQP.
@@ -143,7 +143,7 @@ impl Engine {
                 return;
             }
         }
-        farewell(&mut self.output, error);
+        write_close(&mut self.output, error);
         self.timers.closing(now);
         self.phase = Phase::Closing;
         self.forget_everything();
@@ -171,13 +171,13 @@ impl Engine {
 
     fn forget_everything(&mut self) {
         self.sessions.clear();
-        self.low_windows = Vec::new();
+        self.low_windows.clear();
         (self.links, self.assembled) = (0, 0);
     }
 }
 
-pub(super) fn farewell(output: &mut Output, error: Option<AmqpError>) {
-    output.farewell(0, error, |error| Close { error });
+pub(super) fn write_close(output: &mut Output, error: Option<AmqpError>) {
+    output.closing_frame(0, error, |error| Close { error });
 }
 
 fn framing(description: &str) -> Option<AmqpError> {

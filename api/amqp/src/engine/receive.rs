@@ -1,4 +1,4 @@
-//! What each performative does.
+//! Handlers of incoming performatives.
 
 mod attach;
 mod begin;

@@ -2,11 +2,13 @@
 
 mod inbound;
 mod outbound;
+mod write_queue;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use self::inbound::Inbound;
 use self::outbound::Outbound;
+use self::write_queue::WriteQueue;
 use super::event::Event;
 use super::id::{LinkId, SessionId};
 use super::link::{Link, LinkEnd};
@@ -30,7 +32,7 @@ pub(super) struct Session {
     pub(super) inbound: Inbound,
     pub(super) outbound: Outbound,
     /// Links with deliveries that wait for the window, in their turn.
-    waiting: VecDeque<u32>,
+    waiting: WriteQueue,
 }
 
 impl Session {
@@ -42,7 +44,7 @@ impl Session {
             peer_handle_max: begin.handle_max,
             inbound: Inbound::new(begin.next_outgoing_id, window),
             outbound: Outbound::new(begin.incoming_window),
-            waiting: VecDeque::new(),
+            waiting: WriteQueue::default(),
         }
     }
 
@@ -94,23 +96,21 @@ impl Session {
         self.outbound
             .unsettled
             .retain(|_, delivery| delivery.handle != handle);
-        self.waiting.retain(|owner| *owner != handle);
+        self.waiting.remove(handle);
     }
 
     /// We have ended it: only the channel is taken until the client ends it too.
-    pub(super) fn let_go(&mut self) {
+    pub(super) fn release_state(&mut self) {
         self.ending = true;
         self.links = BTreeMap::new();
         self.inbound.unsettled = BTreeMap::new();
         self.outbound.unsettled = BTreeMap::new();
-        self.waiting = VecDeque::new();
+        self.waiting = WriteQueue::default();
     }
 
     /// Puts a link with something to write last in the row.
-    pub(super) fn line_up(&mut self, handle: u32) {
-        if !self.waiting.contains(&handle) {
-            self.waiting.push_back(handle);
-        }
+    pub(super) fn queue_for_window(&mut self, handle: u32) {
+        self.waiting.push_back(handle);
     }
 
     /// Writes what waits, as far as window and credit go. Links take turns.

@@ -17,7 +17,7 @@ pub(super) struct Timers {
     limit: Option<Instant>,
 }
 
-/// What a deadline asks for.
+/// The action that is due at a deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Due {
     /// An empty frame.

@@ -24,7 +24,7 @@ const MOST_SETTLED: usize = 64;
 pub(crate) struct Device {
     /// None while it attaches.
     pub(crate) session: Option<Arc<Session>>,
-    /// What the policy's token was for, if it connected with one.
+    /// The scope of the policy's token, if it connected with one.
     pub(crate) scope: Option<Scope>,
     /// A newer token for the same, put while it attached.
     pub(crate) renewed: Option<Credential>,
@@ -39,7 +39,7 @@ pub(crate) struct Device {
     /// Methods in the client's hands, by correlation id.
     pub(crate) methods: HashMap<[u8; 16], MethodReply>,
     pub(crate) next_token: u64,
-    /// What came for a link that is about to attach: the hub knows that it is subscribed first.
+    /// Deliveries for a link that is about to attach: the hub learns of the subscription first.
     pub(crate) early: Vec<Delivery>,
     /// Resolves when the events that it has sent are in the hub's queue: the next ones come behind them.
     pub(crate) queued: Option<oneshot::Receiver<()>>,
@@ -90,7 +90,7 @@ impl Device {
     }
 }
 
-/// What the hub is to send to a device that has such a link, from the moment on that it has it.
+/// The channel to which such a link subscribes a device.
 pub(crate) fn channel(node: DeviceNode, role: Role) -> Option<Channel> {
     match (node, role) {
         (DeviceNode::DeviceBound, Role::Receiver) => Some(Channel::DeviceBound),
@@ -99,7 +99,7 @@ pub(crate) fn channel(node: DeviceNode, role: Role) -> Option<Channel> {
     }
 }
 
-/// What an outcome says about a message. Source: IoT Hub developer guide, message life cycle.
+/// The settlement that an outcome stands for. Source: IoT Hub developer guide, message life cycle.
 pub(crate) fn settlement(state: &DeliveryState) -> Option<Settlement> {
     match state {
         DeliveryState::Accepted => Some(Settlement::Complete),

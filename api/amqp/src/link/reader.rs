@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use roost_actors::ReaderSeat;
+use roost_actors::ReaderLease;
 use roost_actors::client::{PartitionInfo, ReadFrom, StoredEvent};
 use roost_model::PartitionId;
 
@@ -24,7 +24,7 @@ pub(crate) struct Reader {
     /// The client wants to know how far the partition has got.
     pub(crate) wants_info: bool,
     pub(crate) info: Option<PartitionInfo>,
-    pub(crate) seat: ReaderSeat,
+    pub(crate) lease: ReaderLease,
 }
 
 impl Reader {
@@ -33,7 +33,7 @@ impl Reader {
         group: String,
         from: ReadFrom,
         wants_info: bool,
-        seat: ReaderSeat,
+        lease: ReaderLease,
     ) -> Reader {
         Reader {
             partition,
@@ -43,7 +43,7 @@ impl Reader {
             reading: false,
             wants_info,
             info: None,
-            seat,
+            lease,
         }
     }
 }

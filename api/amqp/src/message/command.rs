@@ -12,11 +12,11 @@ use crate::codec::message::Message;
 
 const ACKNOWLEDGE: &str = "iothub-ack";
 
-/// Whom a message is for.
+/// The recipient of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Addressed {
     pub(crate) to: Identity,
-    /// Whom it is for if there is nobody of that name: the sender does not say how it writes ids.
+    /// The recipient if no identity has that name: the sender does not say how it encodes ids.
     pub(crate) otherwise: Option<Identity>,
 }
 
@@ -35,7 +35,7 @@ impl Addressed {
     }
 }
 
-/// Whom the message is for, and the message. `ids` is how its sender writes them, as far as that is known.
+/// Decodes a message and its recipient. `ids` is how its sender writes them, as far as that is known.
 ///
 /// # Errors
 /// 400004 for what is no message, names no device, asks for an acknowledgement that there is not, or has control
@@ -53,7 +53,7 @@ pub(crate) fn command(
     content
         .system
         .retain(|(name, _)| *name != SystemProperty::To);
-    let acknowledge = take(&mut content.properties, ACKNOWLEDGE);
+    let acknowledge = remove_property(&mut content.properties, ACKNOWLEDGE);
     let acknowledge = match acknowledge.as_deref() {
         None | Some("") => Acknowledge::None,
         Some(text) => Acknowledge::parse(text).ok_or_else(|| {
@@ -89,7 +89,7 @@ pub(crate) fn command(
     Ok((addressed, draft))
 }
 
-fn take(properties: &mut Vec<(String, Option<String>)>, name: &str) -> Option<String> {
+fn remove_property(properties: &mut Vec<(String, Option<String>)>, name: &str) -> Option<String> {
     let at = properties.iter().position(|(known, _)| known == name)?;
     properties.remove(at).1
 }

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::codec::message::{Body, Message, MessageId, Properties};
 use crate::codec::{DecodeError, Map, Value};
 
-/// What the hub does not take for a message.
+/// Why the content of a message is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InvalidContent {
     /// The sections cannot be read.
@@ -33,7 +33,7 @@ pub(crate) enum InvalidContent {
 }
 
 impl InvalidContent {
-    /// What the client is told.
+    /// The error code for the client.
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
             InvalidContent::TooMany(_) => ErrorCode::MessageTooLarge,
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_simple_value_is_refused_by_name() {
+    fn a_compound_value_is_refused_by_name() {
         let message = Message {
             application_properties: Some(Map::new().string("deep", Map::new())),
             ..Message::default()
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_encoded_reads_back() {
+    fn an_encoded_value_reads_back() {
         let message = Message::data(&b"x"[..]);
         let decoded = Message::decode(&message.to_bytes()).unwrap();
         assert_eq!(content(&decoded).unwrap().body, "x");

@@ -26,7 +26,7 @@ impl Server {
     pub(super) async fn over_tls(&self, mut socket: TcpStream, peer: SocketAddr) {
         // Small answers are what most of this protocol is made of.
         let _ = socket.set_nodelay(true);
-        self.context.edge.turn_to_come().await;
+        self.context.edge.wait_for_admission().await;
         let limit = self.context.config.handshake_timeout;
         let accepted = tokio::time::timeout(limit, async {
             let arrival = self
@@ -115,7 +115,7 @@ fn refuse(arrival: &Arrival, error: &std::io::Error) {
     }
 }
 
-/// Who is behind a tunnelled connection, and what came behind that.
+/// Reads the preface of a tunnelled connection; also returns the bytes that were read beyond it.
 async fn preface(socket: &mut (impl AsyncRead + Unpin)) -> Result<(Preface, BytesMut), NoPreface> {
     let mut bytes = BytesMut::new();
     loop {

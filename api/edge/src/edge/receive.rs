@@ -6,21 +6,20 @@ use roost_actors::Credential;
 use roost_actors::client::ReceivedMessage;
 use roost_model::{ErrorCode, Identity, LockToken, Settlement};
 
-use super::{Edge, check_shown};
-use crate::metrics;
+use super::Edge;
 use crate::refusal::Refusal;
 use crate::request::Protocol;
 
 /// A device without a session asks for a message, or settles one.
 #[derive(Debug, Clone)]
 pub struct QueueRequest<W> {
-    /// Who it says it is.
+    /// The identity that the client claims.
     pub identity: Identity,
     /// The hub's name as the device wrote it.
     pub host: String,
-    /// What it brings to prove it.
+    /// The credential for that claim.
     pub credential: Credential,
-    /// What it wants.
+    /// The operation.
     pub what: W,
 }
 
@@ -28,12 +27,12 @@ pub struct QueueRequest<W> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Receive(pub Option<Duration>);
 
-/// What it says about a message that it holds.
+/// The settlement of a message that the device holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settle {
     /// Which lock on which message.
     pub lock: LockToken,
-    /// What becomes of the message.
+    /// Complete, abandon or reject.
     pub how: Settlement,
 }
 
@@ -48,20 +47,18 @@ impl Edge {
         &self,
         request: QueueRequest<Receive>,
     ) -> Result<Option<ReceivedMessage>, Refusal> {
-        let received = self.try_receive(request).await;
-        note(&received);
-        received
+        let edge = self.for_device(&request.host, Protocol::Https)?;
+        edge.count_refusal(Protocol::Https, edge.try_receive(request).await)
     }
 
     async fn try_receive(
         &self,
         request: QueueRequest<Receive>,
     ) -> Result<Option<ReceivedMessage>, Refusal> {
-        self.check_host(&request.host)?;
-        check_shown(&request.credential)?;
-        let devices = self.inner.devices.clone();
+        self.check_credential(&request.host, &request.credential)?;
+        let devices = self.scope.devices.clone();
         // To its end, also when the client goes: a lock that nobody hears of lapses.
-        let receiving = self.inner.runtime.spawn(async move {
+        let receiving = self.scope.runtime.spawn(async move {
             let Receive(hold) = request.what;
             devices
                 .receive(&request.identity, request.credential, hold)
@@ -75,30 +72,23 @@ impl Edge {
     /// # Errors
     /// As [`Edge::connect`], and 412002 when the device does not, or no longer, hold the message.
     pub async fn settle(&self, request: QueueRequest<Settle>) -> Result<(), Refusal> {
-        let settled = self.try_settle(request).await;
-        note(&settled);
-        settled
+        let edge = self.for_device(&request.host, Protocol::Https)?;
+        match edge.try_settle(request).await {
+            // An expired lock is normal, and does not count as a refused device.
+            Err(refusal) if refusal.code() == ErrorCode::DeviceMessageLockLost => Err(refusal),
+            settled => edge.count_refusal(Protocol::Https, settled),
+        }
     }
 
     async fn try_settle(&self, request: QueueRequest<Settle>) -> Result<(), Refusal> {
-        self.check_host(&request.host)?;
-        check_shown(&request.credential)?;
-        let devices = self.inner.devices.clone();
-        let settling = self.inner.runtime.spawn(async move {
+        self.check_credential(&request.host, &request.credential)?;
+        let devices = self.scope.devices.clone();
+        let settling = self.scope.runtime.spawn(async move {
             let Settle { lock, how } = request.what;
             devices
                 .settle(&request.identity, request.credential, lock, how)
                 .await
         });
         Ok(settling.await.map_err(|_| Refusal::stopping())??)
-    }
-}
-
-fn note<T>(result: &Result<T, Refusal>) {
-    // A lock that lapsed is part of the game, not a device that is turned away.
-    if let Err(refusal) = result
-        && refusal.code() != ErrorCode::DeviceMessageLockLost
-    {
-        metrics::refused(Protocol::Https, refusal.code());
     }
 }

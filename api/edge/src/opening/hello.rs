@@ -2,7 +2,7 @@
 
 use std::ops::BitOr;
 
-/// What a client can do. Where the bytes end too soon, it is taken to be able to.
+/// The capabilities in a ClientHello. Where the bytes end too soon, it is taken to be able to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Hello {
     /// By the cipher suites that this hub has, too.
@@ -47,7 +47,7 @@ impl Hello {
         hello
     }
 
-    /// What the client can read.
+    /// The kinds of certificates that the client supports.
     pub(crate) fn certificates(self) -> Certificates {
         Certificates {
             rsa: self.suites.rsa && self.signatures.rsa,
@@ -126,7 +126,7 @@ impl BitOr for Certificates {
     }
 }
 
-/// What is left to read.
+/// The unread input.
 struct Bytes<'a>(&'a [u8]);
 
 impl<'a> Bytes<'a> {
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_not_come_is_not_held_against_a_client() {
+    fn missing_bytes_are_not_held_against_a_client() {
         let whole = hello(&[0xc02b, 0xc02f], &[0x0401]);
         assert_eq!(Hello::read(&whole[..20]), Hello::default());
         assert_eq!(Hello::read(&whole[..whole.len() - 1]).certificates(), BOTH);

@@ -1,3 +1,5 @@
+//! IP networks in CIDR notation.
+
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -126,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_is_named() {
+    fn an_invalid_network_is_named() {
         for text in [
             "",
             "10.0.0.0/33",

@@ -10,8 +10,8 @@ use tokio::io::{AsyncReadExt as _, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::ProxyConfig;
-use super::header::{Header, InvalidHeader};
 use crate::opening::Opening;
+use crate::proxy_header::{Header, InvalidHeader};
 
 /// Bytes that are looked at together; the hello of a client with old libraries takes 300.
 const WINDOW: usize = 1024;
@@ -19,7 +19,7 @@ const WINDOW: usize = 1024;
 /// A connection that has begun.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival {
-    /// Who has made it, also when a load balancer passes it on.
+    /// The client's address, also behind a load balancer.
     pub client: SocketAddr,
     pub(crate) opening: Opening,
 }
@@ -41,8 +41,8 @@ pub enum ArrivalError {
 // === impl ProxyConfig ===
 
 impl ProxyConfig {
-    /// Waits for the first bytes of a connection from `peer`, and takes the header off them where there has to
-    /// be one. What is TLS stays in the socket.
+    /// Waits for the first bytes of a connection from `peer`, and takes the header off them where there has to be
+    /// one. The bytes of TLS stay in the socket.
     ///
     /// Takes as long as the client does: to be called within the time for the handshake.
     ///

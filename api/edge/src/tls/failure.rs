@@ -68,7 +68,7 @@ fn without_tls(opening: Opening) -> String {
     }
 }
 
-/// What the client cannot do.
+/// Describes the capability that the client lacks.
 fn incompatible(reason: &PeerIncompatible, reads: Certificates) -> Option<String> {
     use PeerIncompatible as Reason;
     Some(match reason {
@@ -101,7 +101,7 @@ fn incompatible(reason: &PeerIncompatible, reads: Certificates) -> Option<String
     })
 }
 
-/// What the client does not like about this node's certificate.
+/// Describes why the client refused this node's certificate.
 fn refused(alert: AlertDescription) -> Option<String> {
     let told = match alert {
         AlertDescription::UnknownCA => {

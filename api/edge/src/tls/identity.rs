@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::Error as PemError;
 use rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::prelude::{FromDer as _, X509Version};
+use x509_parser::prelude::{FromDer as _, GeneralName, X509Version};
 
 use super::CertificateFiles;
 use super::key::{InvalidKey, private_key_from, signing};
@@ -37,11 +37,13 @@ fn cause(error: &PemError) -> String {
     }
 }
 
-/// What a server shows, and proves with.
+/// A server's certificate chain and its signing key.
 #[derive(Debug)]
 pub(super) struct Identity {
     pub(super) key: Arc<CertifiedKey>,
     pub(super) facts: CertificateFacts,
+    /// The DNS names among its subject alternative names, in lower case.
+    pub(super) dns_names: Vec<String>,
     /// Whether it says for which hosts it is.
     has_names: bool,
 }
@@ -68,28 +70,50 @@ impl Identity {
                 "the key {key} does not belong to it, but to another certificate"
             ))
         })?;
+        Identity::new(chain, key).map_err(unusable)
+    }
+
+    /// From a chain in handshake order and the key of its first certificate. The error says why that is unusable.
+    pub(super) fn new(chain: Vec<Vec<u8>>, key: Arc<dyn SigningKey>) -> Result<Identity, String> {
         let own = chain.first().map_or(&[][..], Vec::as_slice);
-        let facts = CertificateFacts::read(own).map_err(|error| unusable(error.to_string()))?;
-        let (_, certificate) =
-            X509Certificate::from_der(own).map_err(|error| unusable(error.to_string()))?;
+        let facts = CertificateFacts::read(own).map_err(|error| error.to_string())?;
+        let (_, certificate) = X509Certificate::from_der(own).map_err(|error| error.to_string())?;
         if certificate.version() != X509Version::V3 {
-            return Err(unusable(
+            return Err(
                 "it is of X.509 version 1, which says for no host what it is; sign it again with \
                  `-extfile FILE`, where FILE has the line `subjectAltName = DNS:hub.example.com`"
                     .to_owned(),
-            ));
+            );
         }
         let names = certificate.subject_alternative_name().ok().flatten();
+        let all = names.iter().flat_map(|names| &names.value.general_names);
+        let dns_names = all.filter_map(|name| match name {
+            GeneralName::DNSName(name) => Some(name.to_ascii_lowercase()),
+            _ => None,
+        });
+        let dns_names = dns_names.collect();
         let has_names = names.is_some_and(|names| !names.value.general_names.is_empty());
         let chain = chain.into_iter().map(CertificateDer::from).collect();
         Ok(Identity {
             key: Arc::new(CertifiedKey::new(chain, key)),
             facts,
+            dns_names,
             has_names,
         })
     }
 
-    /// What clients will not like about it, if anything.
+    /// Whether it names a host, given in lower case. A wildcard stands for one label (RFC 6125 §6.4.3).
+    pub(super) fn is_valid_for(&self, host: &str) -> bool {
+        let parent = host.split_once('.').map(|(_, parent)| parent);
+        self.dns_names
+            .iter()
+            .any(|name| match name.strip_prefix("*.") {
+                Some(domain) => parent == Some(domain),
+                None => name == host,
+            })
+    }
+
+    /// The reason for which clients will refuse it, if there is one.
     pub(super) fn complaint(&self, now: Timestamp) -> Option<String> {
         let renew = "`roost pki issue server` makes a new one";
         if let Err(error) = self.facts.check_validity(now) {
@@ -114,7 +138,7 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 
 /// The chain as handshakes have it: the certificate of the key, then that of its issuer, and so on (RFC 5246
 /// §7.4.2). None when no certificate is the key's.
-fn in_order(mut chain: Vec<Vec<u8>>, key: &dyn SigningKey) -> Option<Vec<Vec<u8>>> {
+pub(super) fn in_order(mut chain: Vec<Vec<u8>>, key: &dyn SigningKey) -> Option<Vec<Vec<u8>>> {
     let public = key.public_key()?;
     let is_own = |der: &Vec<u8>| {
         SubjectKey::read(der).is_ok_and(|subject| public.as_ref().ends_with(&subject.bits))
@@ -133,7 +157,7 @@ fn in_order(mut chain: Vec<Vec<u8>>, key: &dyn SigningKey) -> Option<Vec<Vec<u8>
             None => break,
         }
     }
-    // What belongs to nobody here harms nobody.
+    // Unrelated certificates are harmless, and go last.
     ordered.extend(chain);
     Some(ordered)
 }

@@ -90,7 +90,7 @@ pub fn private_key_from(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, InvalidK
     })
 }
 
-/// What DER is that begins as a key does.
+/// Classifies DER that begins like a key and is none.
 fn not_a_key(der: &[u8]) -> InvalidKey {
     if CertificateFacts::read(der).is_ok() {
         InvalidKey::Certificate

@@ -6,17 +6,19 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
-use roost_cluster::{Clock as _, SystemClock};
+use roost_cluster::{Clock as _, MetaState, SystemClock};
 use roost_model::Timestamp;
 use rustls::ServerConfig;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use tokio::sync::watch;
 
+use super::hubs::HubIdentities;
 use super::identity::{Identity, TlsError};
 use super::{TlsConfig, server_config};
 use crate::metrics;
 
-/// What the listeners present, from files that may be replaced. Clones share it.
+/// The listeners' certificates, from files that may be replaced. Clones share it.
 #[derive(Debug, Clone)]
 pub struct ServerTls {
     files: TlsConfig,
@@ -25,13 +27,16 @@ pub struct ServerTls {
 }
 
 #[derive(Debug)]
-struct Current(ArcSwap<Presented>);
+struct Current {
+    node: ArcSwap<Presented>,
+    hubs: ArcSwap<HubIdentities>,
+}
 
 #[derive(Debug)]
 struct Presented {
     /// At least one.
     identities: Vec<Identity>,
-    /// What the files looked like just before they were read.
+    /// The files' modification times just before they were read.
     seen: Vec<Option<SystemTime>>,
 }
 
@@ -42,7 +47,10 @@ impl ServerTls {
         let presented = Presented::read(&files)?;
         presented.report("serving with the certificate");
         let path = files.certificate.clone();
-        let current = Arc::new(Current(ArcSwap::from_pointee(presented)));
+        let current = Arc::new(Current {
+            node: ArcSwap::from_pointee(presented),
+            hubs: ArcSwap::default(),
+        });
         let resolver: Arc<dyn ResolvesServerCert> = Arc::<Current>::clone(&current);
         let config = server_config(resolver).map_err(|error| TlsError::Use {
             path,
@@ -69,13 +77,41 @@ impl ServerTls {
         let presented = read.inspect_err(|_| metrics::certificate_reload_failed())?;
         presented.report("serving with the certificate that was read again");
         metrics::certificate_reloaded();
-        self.current.0.store(Arc::new(presented));
+        self.current.node.store(Arc::new(presented));
         Ok(())
     }
 
-    /// Whom each certificate is for, and when it runs out.
+    /// Keeps the hubs' certificates as the meta state has them, until the cluster stops.
+    pub(crate) async fn follow_hubs(self, mut meta: watch::Receiver<Arc<MetaState>>) {
+        meta.mark_changed();
+        while meta.changed().await.is_ok() {
+            let state = Arc::clone(&meta.borrow_and_update());
+            let hubs = state.certificates.iter().filter_map(|(id, certificate)| {
+                Some((
+                    *id,
+                    &state.units.get(id)?.settings.configuration,
+                    certificate,
+                ))
+            });
+            let first = state.units.keys().next().copied();
+            let shared = first.filter(|_| state.units.len() > 1);
+            let updated = self.current.hubs.load().updated(hubs, shared);
+            self.current.hubs.store(Arc::new(updated));
+        }
+    }
+
+    /// Whether one of the node's own certificates names a host, given in lower case.
+    pub(crate) fn is_valid_for(&self, host: &str) -> bool {
+        let presented = self.current.node.load();
+        presented
+            .identities
+            .iter()
+            .any(|own| own.is_valid_for(host))
+    }
+
+    /// The subject and the end of validity of each of the node's own certificates.
     pub fn ends(&self) -> Vec<(String, Timestamp)> {
-        let presented = self.current.0.load();
+        let presented = self.current.node.load();
         let facts = presented.identities.iter().map(|shown| &shown.facts);
         facts
             .map(|facts| (facts.subject.clone(), facts.not_after))
@@ -85,7 +121,7 @@ impl ServerTls {
     /// Whether a file has another time of change than when it was read. A file that is not there counts
     /// as unchanged: it is about to be replaced.
     pub fn has_changed(&self) -> bool {
-        let current = self.current.0.load();
+        let current = self.current.node.load();
         let mut seen = current.seen.iter().zip(modified(&self.files));
         seen.any(|(seen, now)| now.is_some() && *seen != now)
     }
@@ -95,11 +131,15 @@ impl ResolvesServerCert for Current {
     /// The first that the client can read. When it can read none, the handshake fails with the first one, and
     /// the right alert.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let presented = self.0.load();
+        let (presented, hubs) = (self.node.load(), self.hubs.load());
         let identities = &presented.identities;
         let schemes = hello.signature_schemes();
-        let mut fitting = identities
-            .iter()
+        let of_hub = hello
+            .server_name()
+            .and_then(|name| hubs.for_host(name, identities));
+        let mut fitting = of_hub
+            .into_iter()
+            .chain(identities)
             .filter(|identity| identity.key.key.choose_scheme(schemes).is_some());
         let shown = fitting.next().or_else(|| identities.first())?;
         Some(Arc::clone(&shown.key))

@@ -1,3 +1,5 @@
+//! The Unix socket on which a protocol accepts tunnelled connections.
+
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
@@ -13,12 +15,12 @@ pub enum TunnelError {
          this user", path.display()
     )]
     Bind { path: PathBuf, source: io::Error },
-    /// Somebody listens there.
+    /// Another process listens there.
     #[error("the tunnel socket {} is in use by another running node; choose another path", .0.display())]
     InUse(PathBuf),
 }
 
-/// Replaces the file of a node that is gone. Only this user may connect: whoever can writes the peer
+/// Replaces the file of a node that is gone. Only this user may connect: a client of the socket chooses the peer
 /// address that the logs show.
 ///
 /// # Errors

@@ -2,7 +2,7 @@ use actix_web::HttpMessage;
 use actix_web::http::Method;
 use actix_web::test::TestRequest;
 
-use super::{Record, what};
+use super::{Record, audited_action};
 use crate::error::ApiError;
 use crate::respond;
 use crate::router;
@@ -11,10 +11,10 @@ use crate::routes::{Access, ROUTES};
 #[test]
 fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_backups() {
     for route in &ROUTES {
-        let told = what(&route.method, route.template, false);
+        let told = audited_action(&route.method, route.template, false);
         let is_change = match route.access {
             _ if route.method == Method::GET => route.template.starts_with("/admin/backup/"),
-            Access::RegistryWrite | Access::ModulesWrite | Access::Owner => true,
+            Access::RegistryWrite | Access::ModulesWrite | Access::Owner | Access::Operator => true,
             Access::ServiceConnect => route.template.ends_with("/consumerGroups/{cg}"),
             _ => false,
         };
@@ -26,7 +26,7 @@ fn record(method: Method, uri: &str) -> (actix_web::HttpRequest, Option<super::P
     let request = TestRequest::with_uri(uri).method(method.clone());
     let request = request.to_http_request();
     let found = router::find(&method, request.uri().path()).unwrap();
-    let pending = Record::begin(&request, &found);
+    let pending = Record::begin(&request, &method, found.route.template, &found.params);
     (request, pending)
 }
 
@@ -57,7 +57,7 @@ fn a_record_names_what_the_path_names() {
 fn a_change_with_many_parts_is_done_refused_or_both() {
     let (request, pending) = record(Method::POST, "/devices");
     let result = |succeeded, failed| {
-        Record::has_counts(&request, succeeded, failed);
+        Record::set_counts(&request, succeeded, failed);
         let record = request.extensions().get::<Record>().cloned().unwrap();
         assert!(record.counts.is_some());
         record.result()

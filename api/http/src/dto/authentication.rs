@@ -1,3 +1,5 @@
+//! The member `authentication` in answers.
+
 use roost_model::Authentication;
 use serde::Serialize;
 use utoipa::ToSchema;

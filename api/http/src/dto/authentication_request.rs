@@ -1,3 +1,5 @@
+//! The member `authentication` in requests.
+
 use roost_model::text::tidy;
 use roost_model::{Authentication, SymmetricKey, SymmetricKeys, Thumbprints};
 use serde::Deserialize;
@@ -39,7 +41,7 @@ pub(crate) struct ThumbprintRequest {
     secondary_thumbprint: Option<String>,
 }
 
-/// What a request says about an identity's credentials.
+/// The credentials that a request asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
     /// Shared access signatures without naming keys: the identity keeps its keys, or gets new ones.
@@ -48,6 +50,14 @@ pub(crate) enum Wanted {
 }
 
 impl AuthenticationRequest {
+    /// The credentials for a new identity; `None` has the hub make keys.
+    pub(crate) fn for_new(request: Option<Self>) -> Result<Option<Authentication>, ApiError> {
+        match request.map(Self::wanted).transpose()? {
+            None | Some(Wanted::SasWithAnyKeys) => Ok(None),
+            Some(Wanted::Exactly(authentication)) => Ok(Some(authentication)),
+        }
+    }
+
     /// Errors: ArgumentNull when one of a pair of keys or every thumbprint is missing,
     /// ArgumentInvalid for a key, thumbprint or type that is none.
     pub(crate) fn wanted(self) -> Result<Wanted, ApiError> {

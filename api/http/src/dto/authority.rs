@@ -1,3 +1,5 @@
+//! The answers of `/admin/certificates`.
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use roost_model::CertificateAuthority;
@@ -12,7 +14,7 @@ pub(crate) struct AuthorityDocument {
     name: String,
     /// Whether possession of its key was proven; until then it counts for nothing.
     is_verified: bool,
-    /// What a proof of possession must carry as its common name; null when none was asked for.
+    /// The common name that a proof of possession must carry; null when none was asked for.
     verification_code: Option<String>,
     subject: String,
     issuer: String,

@@ -1,10 +1,12 @@
+//! The answer of `POST /devices`.
+
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::ErrorBody;
 use crate::error::ApiError;
 
-/// What a bulk call came to. When something failed, it has the members of an error as well.
+/// The result of a bulk call. When something failed, it has the members of an error as well.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = BulkRegistryOperationResult)]
 #[serde(rename_all = "camelCase")]
@@ -28,7 +30,7 @@ pub(crate) struct BulkError {
     pub(crate) module_id: Option<String>,
     /// Name of the error, such as `DeviceAlreadyExists`.
     pub(crate) error_code: &'static str,
-    /// What is wrong, in words.
+    /// The cause, in words.
     pub(crate) error_status: String,
     /// The import mode, as it was given.
     pub(crate) operation: String,
@@ -46,7 +48,7 @@ impl BulkError {
     }
 }
 
-/// What a bulk operation says it is about, before that is checked.
+/// The ids in a bulk operation, before they are validated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LineName {
     pub(crate) device: String,

@@ -1,7 +1,9 @@
+//! The member `capabilities` of a device.
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What a device is besides a device.
+/// The capabilities of a device.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Capabilities {

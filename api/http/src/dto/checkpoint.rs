@@ -1,3 +1,5 @@
+//! A checkpoint in answers.
+
 use roost_actors::client::Checkpoint;
 use roost_model::PartitionId;
 use serde::Serialize;

@@ -1,3 +1,5 @@
+//! The body of `PUT` on a checkpoint.
+
 use serde::Deserialize;
 use utoipa::ToSchema;
 

@@ -1,3 +1,5 @@
+//! The answer of `GET /devices/{id}/connection`.
+
 use roost_actors::client::{ConnectionView, SessionView};
 use roost_actors::{Trouble, TroubleKind};
 use roost_edge::Protocol;
@@ -25,7 +27,7 @@ pub(crate) struct ConnectionDocument {
     session: Option<SessionDocument>,
     /// How the last connection ended.
     last_disconnect: Option<EndingDocument>,
-    /// What went wrong in the last day, the latest first. Each node tells what it has seen since it started.
+    /// The failures of the last day, the latest first. Each node tells what it has seen since it started.
     trouble: Vec<TroubleDocument>,
 }
 
@@ -46,7 +48,7 @@ pub(crate) struct SessionDocument {
 /// How the connection was authenticated.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct SessionAuthentication {
-    /// Whose credential: `hub`, `device` or `module`.
+    /// The scope of the credential: `hub`, `device` or `module`.
     scope: &'static str,
     /// `sas` or `x509`.
     #[serde(rename = "type")]
@@ -84,7 +86,7 @@ pub(crate) struct TroubleDocument {
     /// When it began. After an hour without it, it begins anew.
     first_time: String,
     last_time: String,
-    /// What the last time is called in the hub's log and in the answer that the device got.
+    /// The id of the latest occurrence in the hub's log and in the answer that the device got.
     #[serde(skip_serializing_if = "Option::is_none")]
     tracking_id: Option<String>,
 }

@@ -1,3 +1,5 @@
+//! A consumer group in answers.
+
 use serde::Serialize;
 use utoipa::ToSchema;
 

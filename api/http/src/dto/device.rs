@@ -1,3 +1,5 @@
+//! A device in answers.
+
 use roost_actors::client::IdentityView;
 use serde::Serialize;
 use utoipa::ToSchema;

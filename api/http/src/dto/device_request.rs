@@ -1,3 +1,5 @@
+//! The body of `PUT /devices/{id}`.
+
 use roost_actors::client::IdentityDraft;
 use roost_model::limits::{
     MAX_MANAGED_BY_CHARS, MAX_PARENT_SCOPES, MAX_SCOPE_CHARS, MAX_STATUS_REASON_CHARS,
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_answers_have_is_passed_over_and_what_nobody_knows_is_refused() {
+    fn read_only_members_are_ignored_and_unknown_ones_refused() {
         let json = r#"{"deviceId":"dev1","etag":"x","generationId":7,"attributes":{"a":[1]},
             "connectionState":"Connected","cloudToDeviceMessageCount":3}"#;
         check(json).unwrap();

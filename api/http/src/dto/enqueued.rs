@@ -1,3 +1,5 @@
+//! The answer of `POST /devices/{id}/messages/devicebound`.
+
 use roost_actors::client::EnqueuedMessage;
 use serde::Serialize;
 use utoipa::ToSchema;

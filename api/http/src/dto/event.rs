@@ -1,3 +1,5 @@
+//! One event in a page or a stream.
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use roost_actors::client::StoredEvent;
@@ -17,11 +19,10 @@ pub(crate) struct EventDocument {
     offset: String,
     enqueued_time_utc: String,
     partition: u16,
-    /// What the hub knows about the event; nothing in here but the message's own properties comes
-    /// from the device.
+    /// The system properties; only the message's own properties among them come from the device.
     #[schema(value_type = std::collections::BTreeMap<String, String>)]
     system_properties: Map<String, Value>,
-    /// What the application on the device added; a property without value is null.
+    /// The application properties; one without a value is null.
     #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
     properties: Map<String, Value>,
     /// Base64.

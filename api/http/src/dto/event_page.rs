@@ -1,3 +1,5 @@
+//! The answer of `GET /messages/events/partitions/{p}`.
+
 use serde::Serialize;
 use utoipa::ToSchema;
 

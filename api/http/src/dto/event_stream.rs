@@ -1,3 +1,5 @@
+//! The answer of `GET /messages/events`.
+
 use roost_actors::client::PartitionInfo;
 use roost_model::PartitionId;
 use serde::Serialize;
@@ -14,7 +16,7 @@ pub(crate) struct EventStreamDocument {
     pub(crate) consumer_groups: Vec<String>,
 }
 
-/// What one partition holds.
+/// The range of events in one partition.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = Partition)]
 #[serde(rename_all = "camelCase")]

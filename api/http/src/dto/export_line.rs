@@ -1,3 +1,5 @@
+//! One line of `GET /admin/export`.
+
 use roost_actors::client::ExportedIdentity;
 use roost_model::Twin;
 use roost_model::twin::SectionJson;
@@ -69,7 +71,7 @@ impl Serialize for PropertiesDocument {
     }
 }
 
-/// What of an identity goes into its line.
+/// The parts of an identity that are exported.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Contents {
     /// Keys and thumbprints.

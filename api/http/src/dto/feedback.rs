@@ -1,3 +1,5 @@
+//! The records of delivery feedback.
+
 use roost_model::FeedbackRecord;
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -1,10 +1,11 @@
+//! The schema of `/admin/hub`.
+
 use roost_model::Limits;
 use utoipa::ToSchema;
 use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
-/// What an operator decides about the hub, under the names and in the forms of a node's configuration
-/// file. An answer has all of it. In a change, what is not there stays as it is, and `null` stands for the
-/// default.
+/// The hub's settings, under the names and in the forms of a node's configuration file. An answer has all of it. In a
+/// change, what is not there stays as it is, and `null` stands for the default.
 #[derive(ToSchema)]
 #[schema(as = Hub)]
 #[expect(
@@ -16,7 +17,7 @@ pub(crate) struct HubSchema {
     name: Option<String>,
     /// Further names and addresses that clients may write instead.
     aliases: Option<Vec<String>>,
-    /// What the hub tells of its devices in the event stream: `twinChangeEvents`, `deviceLifecycleEvents`,
+    /// The notifications that the hub adds to the event stream: `twinChangeEvents`, `deviceLifecycleEvents`,
     /// `deviceConnectionStateEvents`.
     events: Option<Vec<String>>,
     retention: Option<RetentionSchema>,

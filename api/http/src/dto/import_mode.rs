@@ -1,3 +1,5 @@
+//! The member `importMode` of imports and bulk calls.
+
 use roost_actors::PutMode;
 use roost_model::Precondition;
 use roost_model::text::tidy;
@@ -73,7 +75,7 @@ impl ImportMode {
         )
     }
 
-    /// What a mode that does not ask for a version asks for.
+    /// The precondition of a mode that names no version.
     pub(crate) fn precondition(self) -> Precondition {
         match self {
             ImportMode::Update | ImportMode::Delete => Precondition::Any,

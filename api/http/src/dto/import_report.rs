@@ -1,3 +1,5 @@
+//! The lines in the answer of `POST /admin/import`.
+
 use actix_web::web::Bytes;
 use roost_actors::client::ImportProgress;
 use serde::Serialize;
@@ -28,7 +30,7 @@ pub(crate) enum ImportReport {
         module_id: Option<String>,
         /// Name of the error, such as `DeviceAlreadyExists`.
         error_code: &'static str,
-        /// What is wrong, in words.
+        /// The cause, in words.
         error_status: String,
     },
     Result {

@@ -1,3 +1,5 @@
+//! One operation of an import or a bulk call.
+
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, IdentityDraft, TwinDraft};
 use roost_model::twin::Object;
@@ -9,7 +11,6 @@ use super::bulk_result::LineName;
 use super::device_request::{DeviceRequest, managed_by};
 use super::import_twin::ImportTwin;
 use super::{AuthenticationRequest, Capabilities, ImportMode, ImportProperties};
-use crate::credentials;
 use crate::error::ApiError;
 
 /// One operation of a bulk call, or one line of `devices.txt`.
@@ -47,7 +48,7 @@ pub(crate) struct ImportRequest {
 }
 
 impl ImportRequest {
-    /// What it is about, for error messages.
+    /// The ids in the line, for error messages.
     pub(crate) fn name(&self) -> LineName {
         let mode = self.import_mode.clone();
         LineName {
@@ -115,7 +116,7 @@ impl ImportRequest {
         precondition: Precondition,
         twin: Option<Box<TwinDraft>>,
     ) -> Result<BulkOperation, ApiError> {
-        let authentication = credentials::for_new(self.authentication)?;
+        let authentication = AuthenticationRequest::for_new(self.authentication)?;
         let managed_by = managed_by(self.managed_by)?;
         let mut draft = IdentityDraft::new(identity);
         draft.authentication = authentication;

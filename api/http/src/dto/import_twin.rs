@@ -1,3 +1,5 @@
+//! The twin in a line of an import.
+
 use roost_actors::client::TwinDraft;
 use roost_model::twin::{Object, SectionChange, StoredSection, TwinUpdate, TwinViolation};
 use roost_model::{Limits, Patch, Precondition};
@@ -26,8 +28,8 @@ pub(crate) struct ImportProperties {
 }
 
 impl ImportTwin {
-    /// What goes with an identity: the sections become what the line says. Errors: ArgumentInvalid for
-    /// a key or value that no twin may hold.
+    /// The twin that is imported with an identity: the line's sections replace the stored ones. Errors:
+    /// ArgumentInvalid for a key or value that no twin may hold.
     pub(super) fn draft(
         self,
         precondition: Precondition,

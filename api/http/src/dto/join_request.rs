@@ -1,3 +1,5 @@
+//! The body of `POST /admin/cluster/nodes`.
+
 use serde::Deserialize;
 use utoipa::ToSchema;
 

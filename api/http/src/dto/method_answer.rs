@@ -1,3 +1,5 @@
+//! The answer of `POST /twins/{id}/methods`.
+
 use roost_actors::client::MethodAnswer;
 use roost_model::ErrorCode;
 use serde::Serialize;
@@ -6,7 +8,7 @@ use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
-/// What the device answered.
+/// The device's answer to a direct method.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = DirectMethodResponse)]
 pub(crate) struct MethodAnswerDocument {
@@ -65,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_json_is_the_devices_fault() {
+    fn invalid_json_is_the_devices_fault() {
         for broken in [&b"{"[..], b"yes", b"\xff"] {
             assert_eq!(document(broken), Err(502_000));
         }

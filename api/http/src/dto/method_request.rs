@@ -1,3 +1,5 @@
+//! The body of `POST /twins/{id}/methods`.
+
 use std::time::Duration;
 
 use roost_actors::client::MethodCall;
@@ -9,7 +11,7 @@ use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
-/// What a device is to do. Job documents call the time `timeoutInSeconds`; both names are taken.
+/// The invocation of a direct method. Job documents call the time `timeoutInSeconds`; both names are taken.
 #[derive(Debug, Deserialize, ToSchema)]
 #[schema(as = DirectMethodRequest)]
 #[serde(rename_all = "camelCase")]

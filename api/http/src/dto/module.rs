@@ -1,3 +1,5 @@
+//! A module in answers.
+
 use roost_actors::client::IdentityView;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -11,7 +13,7 @@ use super::device::connection_state;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ModuleDocument {
     module_id: String,
-    /// Whose it is, for example `iotEdge`.
+    /// The module's manager, for example `iotEdge`.
     managed_by: Option<String>,
     device_id: String,
     generation_id: String,

@@ -1,3 +1,5 @@
+//! The body of `PUT /devices/{id}/modules/{mid}`.
+
 use roost_model::{DeviceId, ModuleId};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -16,7 +18,7 @@ pub(crate) struct ModuleRequest {
     /// The module in the path, when given.
     module_id: Option<String>,
     pub(crate) authentication: Option<AuthenticationRequest>,
-    /// Whose it is, for example `iotEdge`; at most 128 characters.
+    /// The module's manager, for example `iotEdge`; at most 128 characters.
     managed_by: Option<String>,
 }
 

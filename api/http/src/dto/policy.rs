@@ -1,3 +1,5 @@
+//! The answers of `/admin/policies`.
+
 use roost_model::SharedAccessPolicy;
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -1,3 +1,5 @@
+//! The body of `PUT /admin/policies/{name}`.
+
 use roost_actors::client::PolicyDraft;
 use roost_model::{Permissions, SymmetricKey};
 use serde::Deserialize;
@@ -78,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_refused() {
+    fn an_invalid_request_is_refused() {
         assert_eq!(check("{}"), Err(400_005));
         assert_eq!(check(r#"{"rights": "Everything"}"#), Err(400_004));
         assert_eq!(check(r#"{"rights": "", "keyName": "q"}"#), Err(400_004));

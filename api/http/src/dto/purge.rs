@@ -1,8 +1,10 @@
+//! The answer of `DELETE /devices/{id}/commands`.
+
 use roost_model::Identity;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// What a purge did.
+/// The result of a purge.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = PurgeMessageQueueResult)]
 #[serde(rename_all = "camelCase")]

@@ -1,3 +1,5 @@
+//! The body of `POST /devices/query`.
+
 use serde::Deserialize;
 use utoipa::ToSchema;
 

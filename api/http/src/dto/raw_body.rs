@@ -1,3 +1,5 @@
+//! The schema of binary bodies.
+
 use utoipa::ToSchema;
 
 /// Any bytes.

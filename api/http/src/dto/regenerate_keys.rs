@@ -1,3 +1,5 @@
+//! The documents of `POST /devices/keys/regenerate`.
+
 use roost_actors::WhichKey;
 use roost_actors::client::Regenerated;
 use roost_model::text::tidy;
@@ -8,7 +10,7 @@ use utoipa::ToSchema;
 use super::ErrorBody;
 use crate::error::ApiError;
 
-/// Whose keys to replace.
+/// The identities whose keys are to be replaced.
 #[derive(Debug, Deserialize, ToSchema)]
 #[schema(as = BulkRegenerateDeviceKey)]
 #[serde(rename_all = "camelCase")]
@@ -114,7 +116,7 @@ impl RegenerateKeysResult {
         }
     }
 
-    /// What is said of the identities whose keys were not changed.
+    /// The error text about the identities whose keys were not changed.
     pub(crate) fn failure(&self) -> String {
         match self.errors.as_slice() {
             [only] => format!("the keys are as they were: {}", only.error_status),

@@ -1,3 +1,5 @@
+//! The answer of `GET /statistics/devices`.
+
 use serde::Serialize;
 use utoipa::ToSchema;
 

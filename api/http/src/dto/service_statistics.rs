@@ -1,3 +1,5 @@
+//! The answer of `GET /statistics/service`.
+
 use serde::Serialize;
 use utoipa::ToSchema;
 

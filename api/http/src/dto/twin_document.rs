@@ -1,3 +1,5 @@
+//! The schema of a twin in answers.
+
 use utoipa::ToSchema;
 
 /// A twin, with what the registry knows of its owner. Source: IoT Hub service API 2021-04-12, `Twin`.

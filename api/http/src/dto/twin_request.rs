@@ -1,3 +1,5 @@
+//! The body of `PUT` and `PATCH` on a twin.
+
 use roost_actors::client::TwinChange;
 use roost_model::twin::{Object, SectionChange};
 use roost_model::{Limits, Patch, Precondition};
@@ -6,7 +8,7 @@ use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
-/// What is to become of a twin. What only the hub or the device writes may be sent along, and changes nothing.
+/// A change of a twin. Members that only the hub or the device writes may be sent along, and are ignored.
 #[derive(Debug, Deserialize, ToSchema)]
 #[schema(as = TwinUpdate)]
 pub(crate) struct TwinRequest {

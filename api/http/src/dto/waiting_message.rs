@@ -1,8 +1,10 @@
+//! Queued messages and dead letters in listings.
+
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use roost_actors::client::{KeptLetter, WaitingMessage};
+use roost_actors::client::{DeadLetterView, WaitingMessage};
 use roost_model::{Event, QueuedMessage};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -30,7 +32,7 @@ pub(crate) struct DeadLetterDocument {
     message: MessageDocument,
 }
 
-/// A message to a device, as somebody who only looks sees it.
+/// A message to a device, read without locking it.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = DeviceMessage)]
 #[serde(rename_all = "camelCase")]
@@ -81,8 +83,8 @@ impl From<&WaitingMessage> for WaitingMessageDocument {
     }
 }
 
-impl From<&KeptLetter> for DeadLetterDocument {
-    fn from(kept: &KeptLetter) -> Self {
+impl From<&DeadLetterView> for DeadLetterDocument {
+    fn from(kept: &DeadLetterView) -> Self {
         let letter = &kept.letter;
         DeadLetterDocument {
             reason: letter.reason.status().name(),

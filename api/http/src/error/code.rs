@@ -1,3 +1,5 @@
+//! Error codes with their names and HTTP statuses.
+
 use actix_web::http::StatusCode;
 use roost_model::ErrorCode;
 

@@ -1,5 +1,8 @@
+//! Maps the errors of lower layers to HTTP errors.
+
 use actix_web::http::StatusCode;
 use roost_actors::client::HubError;
+use roost_cluster::{HubAdminError, MetaRejection};
 use roost_edge::Refusal;
 use roost_model::ErrorCode;
 
@@ -17,12 +20,14 @@ impl From<HubError> for ApiError {
     }
 }
 
-/// The reason of a refused credential stays in the log: the text would help whoever guesses.
+/// The reason of a refused credential stays in the log, as it would help to guess one; only a wrong hub is named.
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let code = Code::from(refusal.code());
         let text = match code.status() {
-            StatusCode::UNAUTHORIZED => "the credentials were not accepted",
+            StatusCode::UNAUTHORIZED if !refusal.is_misdirected() => {
+                "the credentials were not accepted"
+            }
             status if status.is_server_error() => "the hub could not complete the request",
             _ => return ApiError::new(code, refusal.to_string()),
         };
@@ -37,6 +42,19 @@ impl From<AdminError> for ApiError {
             AdminError::UnknownNode(_) => Code::NOT_FOUND,
             AdminError::Conflict(_) => Code::CONFLICT,
             AdminError::Unavailable(_) => ErrorCode::ServiceUnavailable.into(),
+        };
+        ApiError::new(code, error.to_string())
+    }
+}
+
+impl From<HubAdminError> for ApiError {
+    fn from(error: HubAdminError) -> Self {
+        let code = match &error {
+            HubAdminError::Rejected(MetaRejection::UnknownUnit) => Code::NOT_FOUND,
+            HubAdminError::Rejected(MetaRejection::NotFormed) | HubAdminError::Unavailable(_) => {
+                ErrorCode::ServiceUnavailable.into()
+            }
+            HubAdminError::Rejected(_) | HubAdminError::UpgradeUnfinished => Code::CONFLICT,
         };
         ApiError::new(code, error.to_string())
     }

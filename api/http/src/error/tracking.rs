@@ -1,3 +1,5 @@
+//! Tracking ids of errors.
+
 use std::fmt;
 
 use roost_model::Timestamp;
@@ -5,7 +7,7 @@ use uuid::Uuid;
 
 use crate::clock;
 
-/// What ties an answer to its line in the log.
+/// The id that ties an answer to its line in the log.
 #[derive(Debug, Clone)]
 pub(crate) struct Tracking {
     id: Uuid,

@@ -7,7 +7,7 @@ use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// A client that sends nothing for so long has gone.
+/// The idle timeout of an import's body.
 const SILENCE: Duration = Duration::from_secs(60);
 
 /// Why a body ended early.

@@ -11,7 +11,7 @@ use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, ImportProgress};
 use roost_model::{ErrorCode, Identity, Precondition};
 
-/// What is known of identities whose lines have no keys. Shared with whoever hears of failures.
+/// The state of the identities whose lines have no keys. Shared with the receiver of failures.
 #[derive(Debug, Clone, Default)]
 pub(super) struct NewKeys(Arc<Mutex<State>>);
 

@@ -26,7 +26,7 @@ pub(super) struct Reader {
     form: Form,
 }
 
-/// What stands on a line.
+/// The content of one line.
 #[derive(Debug)]
 pub(super) struct Item {
     pub(super) line: u64,
@@ -74,13 +74,13 @@ impl Reader {
         }
     }
 
-    /// What ends in these bytes.
+    /// Consumes bytes, and returns the items that they complete.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<Item> {
         let decoded = self.encoding.decode(bytes);
         self.cut(decoded)
     }
 
-    /// What no line end follows.
+    /// Returns the items behind the last line break.
     pub(super) fn end(mut self) -> Vec<Item> {
         let decoded = self.encoding.finish();
         let mut items = self.cut(decoded.map(Cow::Owned));
@@ -230,7 +230,7 @@ impl Form {
     }
 }
 
-/// What is wrong with a text that should be a document; none when it is one.
+/// The error of a text that should be a document; none if it is one.
 pub(super) fn fault(text: &str) -> Option<ApiError> {
     text::document(text).err().map(|fault| malformed(&fault))
 }

@@ -1,4 +1,4 @@
-//! What the client of an import is told while it runs.
+//! The progress reports of a running import.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -16,12 +16,12 @@ use crate::call::Caller;
 use crate::dto::{ImportRequest, LineName};
 use crate::error::ApiError;
 use crate::rights::check_twin;
-use crate::{aside, json, metrics};
+use crate::{json, metrics, offload};
 
 /// How often the client is told how far it is.
 const TELL: Duration = Duration::from_millis(500);
 
-/// Who wants what.
+/// The caller and the parameters of an import.
 pub(super) struct Order {
     pub(super) caller: Caller,
     /// To be told at the end.
@@ -29,7 +29,7 @@ pub(super) struct Order {
     pub(super) first_line: u64,
 }
 
-struct Work {
+struct ImportTask {
     importer: Importer,
     reports: Reports,
     hub: HubClient,
@@ -46,7 +46,7 @@ pub(super) async fn run(
     order: Order,
 ) {
     let caller = order.caller;
-    let mut work = Work {
+    let mut work = ImportTask {
         importer,
         reports,
         hub,
@@ -60,7 +60,7 @@ pub(super) async fn run(
             chunk = chunks.recv() => match chunk {
                 Some(Ok(bytes)) => {
                     // A few bytes can end a long line.
-                    let read = aside::always(move || Ok((reader.push(&bytes), reader)));
+                    let read = offload::always(move || Ok((reader.push(&bytes), reader)));
                     match read.await {
                         Ok((items, same)) => {
                             reader = same;
@@ -70,7 +70,7 @@ pub(super) async fn run(
                     }
                 }
                 Some(Err(end)) => break Some(end.to_string()),
-                None => match aside::always(move || Ok(reader.end())).await {
+                None => match offload::always(move || Ok(reader.end())).await {
                     Ok(items) => {
                         work.take_all(items).await;
                         break None;
@@ -79,7 +79,7 @@ pub(super) async fn run(
                 },
             },
             _ = tick.tick() => {
-                if let Err(refusal) = caller.uphold() {
+                if let Err(refusal) = caller.revalidate() {
                     break Some(refusal.to_string());
                 }
                 work.reports.progress(work.importer.progress());
@@ -96,7 +96,7 @@ pub(super) async fn run(
     }
 }
 
-/// What a line asks for, and what it says that it is about.
+/// Parses a line into its operation and the ids that it names.
 fn operation(
     text: &str,
     limits: &Limits,
@@ -117,17 +117,17 @@ fn operation(
     (name, operation)
 }
 
-impl Work {
+impl ImportTask {
     /// Empty and faulty lines wait for nothing, so the task has to yield by itself.
     async fn take_all(&mut self, items: Vec<Item>) {
         for item in items {
             let began = Instant::now();
-            self.take(item).await;
+            self.import_item(item).await;
             self.slice.spend(began.elapsed()).await;
         }
     }
 
-    async fn take(&mut self, item: Item) {
+    async fn import_item(&mut self, item: Item) {
         let Item { line, content } = item;
         let text = match content {
             Content::Nothing => return self.importer.skip(line),
@@ -135,7 +135,7 @@ impl Work {
             Content::Wrong(error) => return self.refuse(line, &LineName::default(), &error),
         };
         let (size, limits, has_twins) = (text.len(), self.hub.limits(), self.has_twins);
-        let read = aside::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
+        let read = offload::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
         match operation {
             Ok(operation) => {

@@ -16,7 +16,7 @@ use crate::error::ApiError;
 pub(super) struct Checked<'a, T> {
     inner: T,
     at: Place<'a>,
-    /// What is wrong: serde's errors have no room for it.
+    /// The detailed error, for which serde's errors have no room.
     fault: &'a Cell<Option<ApiError>>,
 }
 

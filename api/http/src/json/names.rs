@@ -5,16 +5,16 @@ use std::fmt;
 use roost_model::nearest::{Reach, is_same, nearest};
 use serde::de::{DeserializeSeed, Deserializer, Visitor};
 
-use crate::dto::{Beside, beside};
+use crate::dto::{ExtraMembers, extra_members};
 
 /// The members that an object may have.
 pub(super) struct Members {
     /// Those that its type reads.
     fields: &'static [&'static str],
-    beside: &'static Beside,
+    beside: &'static ExtraMembers,
 }
 
-/// What becomes of a member.
+/// The treatment of a member.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Member {
     /// It is read under this name.
@@ -26,7 +26,7 @@ pub(super) enum Member {
 impl Members {
     /// `name` and `fields` are those that serde knows a type by.
     pub(super) fn of(name: &str, fields: &'static [&'static str]) -> Self {
-        let beside = beside(name);
+        let beside = extra_members(name);
         Members { fields, beside }
     }
 

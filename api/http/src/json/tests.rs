@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use super::*;
 use crate::dto::{
     CheckpointRequest, DeviceRequest, ImportRequest, JoinRequest, MethodRequest, ModuleRequest,
-    PolicyRequest, QueryRequest, RegenerateKeysRequest, TwinRequest, beside,
+    PolicyRequest, QueryRequest, RegenerateKeysRequest, TwinRequest, extra_members,
 };
 
 fn refusal<T: DeserializeOwned>(json: &str) -> String {
@@ -81,9 +81,9 @@ fn letter_case_does_not_matter_and_the_same_member_twice_does() {
 }
 
 #[test]
-fn what_sdks_send_back_is_passed_over() {
+fn members_that_sdks_send_back_are_passed_over() {
     fn check<T: DeserializeOwned>(name: &str) {
-        let names = beside(name).passed_over.iter().copied().flatten();
+        let names = extra_members(name).passed_over.iter().copied().flatten();
         let members: Vec<String> = names
             .map(|name| format!(r#""{name}":[{{"a":null}}]"#))
             .collect();

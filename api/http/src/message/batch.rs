@@ -1,3 +1,5 @@
+//! Parses a JSON batch of messages.
+
 use std::collections::BTreeMap;
 
 use actix_web::web::Bytes;

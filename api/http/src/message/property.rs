@@ -1,8 +1,10 @@
+//! Maps header names to message properties.
+
 use roost_model::{SystemProperty, Timestamp};
 
 use crate::error::ApiError;
 
-/// What a header, or a member of a batch item's `properties`, says.
+/// A message property, from a header or from a member of a batch item's `properties`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Property<'a> {
     /// A property that the hub knows.

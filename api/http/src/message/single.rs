@@ -1,3 +1,5 @@
+//! Parses one message from headers and a raw body.
+
 use actix_web::http::header::HeaderMap;
 use actix_web::web::Bytes;
 use roost_model::{Event, Limits};

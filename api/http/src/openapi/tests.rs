@@ -46,7 +46,7 @@ fn the_tags_tell_who_may_call() {
             | Access::ModulesRead
             | Access::ModulesWrite => "registry",
             Access::ServiceConnect => "events",
-            Access::Owner => "admin",
+            Access::Owner | Access::Operator => "admin",
             Access::Device | Access::Tunnel => "device",
         };
         assert_eq!(operation["tags"][0], tag, "{route:?}");

@@ -1,3 +1,5 @@
+//! `/admin/certificates`: the certificate authorities of devices.
+
 use actix_web::http::StatusCode;
 use actix_web::web::Bytes;
 use roost_actors::client::{HubClient, HubError};
@@ -6,8 +8,8 @@ use roost_model::{CertificateAuthority, Precondition};
 use crate::call::Call;
 use crate::dto::{AuthorityDocument, ErrorBody, RawBody};
 use crate::headers::if_match;
-use crate::routes::Answer;
-use crate::{aside, respond};
+use crate::respond::Answer;
+use crate::{offload, respond};
 
 /// Lists the certificate authorities of devices. Roost's own.
 #[utoipa::path(get, path = "/admin/certificates", tag = "admin",
@@ -30,7 +32,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
-    answer(&call.hub().authority(call.params.get("name"))?)
+    authority_response(&call.hub().authority(call.params.get("name"))?)
 }
 
 /// Registers a certificate authority, or another certificate for one. It counts for nothing until
@@ -83,10 +85,10 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
-pub(crate) async fn ask(call: Call) -> Answer {
+pub(crate) async fn new_code(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let name = call.params.get("name");
-    answer(&call.hub().ask_for_proof(name, precondition).await?)
+    authority_response(&call.hub().ask_for_proof(name, precondition).await?)
 }
 
 /// Proves possession: the body is a certificate for the verification code as its common name, signed
@@ -145,10 +147,10 @@ where
     let size = file.len();
     let name = call.params.get("name").to_owned();
     let changed = change(call.hub().clone(), name, file, precondition);
-    answer(&aside::wait(size, async { Ok(changed.await?) }).await?)
+    authority_response(&offload::wait(size, async { Ok(changed.await?) }).await?)
 }
 
-fn answer(authority: &CertificateAuthority) -> Answer {
+fn authority_response(authority: &CertificateAuthority) -> Answer {
     let document = AuthorityDocument::from(authority);
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }

@@ -1,3 +1,5 @@
+//! `/admin/backup`: streams the parts of one hub's backup.
+
 use std::convert::Infallible;
 
 use actix_web::HttpResponse;
@@ -9,7 +11,7 @@ use roost_model::SequenceNumber;
 
 use crate::call::Call;
 use crate::dto::ErrorBody;
-use crate::routes::Answer;
+use crate::respond::Answer;
 
 const PIECES: &str = "application/octet-stream";
 
@@ -63,10 +65,10 @@ pub(crate) async fn events(call: Call) -> Answer {
 
 /// It breaks off when the caller's key is taken away.
 async fn stream_part(call: &Call, part: BackupPart) -> Answer {
-    let mut pieces = call.state().admin.backup(part).await?;
+    let mut pieces = call.admin()?.backup(part).await?;
     let caller = call.caller();
     let body = stream::poll_fn(move |context| pieces.poll_recv(context))
-        .take_while(move |_| std::future::ready(caller.uphold().is_ok()))
+        .take_while(move |_| std::future::ready(caller.revalidate().is_ok()))
         .flat_map(|piece| {
             // A piece fits a frame between nodes.
             let length = Bytes::copy_from_slice(&(piece.len() as u32).to_le_bytes());

@@ -1,3 +1,5 @@
+//! `POST /devices`: several registry operations in one request.
+
 use std::collections::HashSet;
 
 use actix_web::http::StatusCode;
@@ -10,9 +12,9 @@ use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{BulkError, BulkResult, ErrorBody, ImportRequest, LineName};
 use crate::error::ApiError;
+use crate::respond::Answer;
 use crate::rights::check_twin;
-use crate::routes::Answer;
-use crate::{aside, json, respond};
+use crate::{json, offload, respond};
 
 /// Only with this header does the C# SDK give its caller the errors of a call, in place of one exception.
 const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
@@ -40,10 +42,10 @@ pub(crate) async fn post(mut call: Call) -> Answer {
         names,
         operations,
         mut errors,
-    } = aside::run(size, read).await?;
+    } = offload::run(size, read).await?;
     let count = operations.len() + errors.len();
     errors.extend(run(&call, operations, &names).await);
-    Record::has_counts(&call.request, count - errors.len(), errors.len());
+    Record::set_counts(&call.request, count - errors.len(), errors.len());
     if errors.is_empty() {
         return respond::document(&result(errors, None));
     }
@@ -57,7 +59,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     Ok(response)
 }
 
-/// What a call asks for.
+/// The operations of a bulk call.
 struct Operations {
     names: Vec<LineName>,
     operations: Vec<BulkOperation>,

@@ -1,9 +1,11 @@
+//! The checkpoints of consumer groups.
+
 use roost_model::SequenceNumber;
 
 use crate::call::Call;
 use crate::dto::{CheckpointDocument, CheckpointRequest, ErrorBody};
 use crate::error::{ApiError, Code};
-use crate::routes::Answer;
+use crate::respond::Answer;
 use crate::{group, respond};
 
 /// Reads how far a consumer group has come in a partition. Roost's own.

@@ -1,11 +1,14 @@
+//! `/admin/cluster`: status, membership, upgrade and the cluster key.
+
+use roost_cluster::new_cluster_key;
 use roost_model::NodeId;
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{ErrorBody, JoinRequest};
+use crate::credentials::connection_string;
+use crate::dto::{ClusterKeyDocument, ErrorBody, JoinRequest};
 use crate::error::ApiError;
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Longest `host:port`: a DNS name of 253 characters, a colon and five digits.
 const MAX_ADDRESS_CHARS: usize = 259;
@@ -15,12 +18,14 @@ const MAX_ADDRESS_CHARS: usize = 259;
 /// `problems` names what is not as it should be, `notes` what else an operator should know. `needed` tells why a node
 /// must not be stopped at the moment, and is null where it may.
 #[utoipa::path(get, path = "/admin/cluster", tag = "admin", operation_id = "getCluster",
+    params(("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
         (status = 200, body = Object),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
-pub(crate) async fn status(call: Call) -> Answer {
-    respond::document(&call.state().admin.status().await?)
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn status(mut call: Call) -> Answer {
+    select_queried_hub(&mut call)?;
+    respond::document(&call.admin()?.status().await?)
 }
 
 /// Compares all replicas of a partition. Roost's own.
@@ -30,14 +35,16 @@ pub(crate) async fn status(call: Call) -> Answer {
 /// its rows for it, which takes a while.
 #[utoipa::path(get, path = "/admin/cluster/partitions/{p}/checksums", tag = "admin",
     operation_id = "compareReplicas",
-    params(("p" = u16, Path, description = "Number of the partition, from 0")),
+    params(("p" = u16, Path, description = "Number of the partition, from 0"),
+        ("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
         (status = 200, body = Object), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
-pub(crate) async fn compare(call: Call) -> Answer {
+pub(crate) async fn compare(mut call: Call) -> Answer {
+    select_queried_hub(&mut call)?;
     let partition = call.partition()?;
-    respond::document(&call.state().admin.compare(partition).await?)
+    respond::document(&call.admin()?.compare(partition).await?)
 }
 
 /// Takes a running node into the cluster; answers with the cluster as it then is. Roost's own.
@@ -58,8 +65,8 @@ pub(crate) async fn join(mut call: Call) -> Answer {
         return Err(ApiError::invalid("the id of a node is at least 1"));
     }
     check_address(&address)?;
-    Record::is_about(&call.request, &format!("{id} at {address}"));
-    respond::document(&call.state().admin.join(NodeId(id), address).await?)
+    Record::set_subject(&call.request, &format!("{id} at {address}"));
+    respond::document(&call.admin()?.join(NodeId(id), address).await?)
 }
 
 /// Takes a node out of the cluster. Roost's own.
@@ -75,7 +82,7 @@ pub(crate) async fn remove(call: Call) -> Answer {
     let id = text
         .parse()
         .map_err(|_| ApiError::invalid(format!("{text} is not the id of a node")))?;
-    call.state().admin.remove(NodeId(id)).await?;
+    call.admin()?.remove(NodeId(id)).await?;
     respond::nothing()
 }
 
@@ -89,7 +96,28 @@ pub(crate) async fn remove(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn upgrade(call: Call) -> Answer {
-    respond::document(&call.state().admin.upgrade().await?)
+    respond::document(&call.admin()?.upgrade().await?)
+}
+
+/// Makes the cluster key, or replaces it. Roost's own.
+///
+/// From then on `/admin/cluster` and `/admin/hubs` accept only this key. It is shown once.
+#[utoipa::path(post, path = "/admin/cluster/key", tag = "admin", operation_id = "replaceClusterKey",
+    responses(
+        (status = 200, body = ClusterKeyDocument), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn replace_key(call: Call) -> Answer {
+    let key = new_cluster_key();
+    let connection_string = connection_string(&call.edge().hub(), &key);
+    call.on_cluster(|cluster| async move { cluster.set_cluster_key(key).await })
+        .await??;
+    respond::document(&ClusterKeyDocument { connection_string })
+}
+
+fn select_queried_hub(call: &mut Call) -> Result<(), ApiError> {
+    let name = call.query.get("hub")?.map(str::to_owned);
+    name.map_or(Ok(()), |name| call.select_hub(&name))
 }
 
 fn check_address(address: &str) -> Result<(), ApiError> {

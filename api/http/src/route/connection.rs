@@ -1,9 +1,10 @@
+//! `/devices/{id}/connection`: connection diagnostics of devices and modules.
+
 use roost_model::Identity;
 
 use crate::call::Call;
 use crate::dto::{ConnectionDocument, ErrorBody};
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Shows whether a device is connected, since when, where, how its last connection ended, and what went wrong.
 /// Roost's own.
@@ -16,7 +17,7 @@ use crate::routes::Answer;
         (status = 404, body = ErrorBody)))]
 pub(crate) async fn device(call: Call) -> Answer {
     let identity = call.device()?;
-    answer(&call, &identity).await
+    connection_response(&call, &identity).await
 }
 
 /// Shows whether a module is connected, since when, where, how its last connection ended, and what went wrong.
@@ -32,10 +33,10 @@ pub(crate) async fn device(call: Call) -> Answer {
         (status = 404, body = ErrorBody)))]
 pub(crate) async fn module(call: Call) -> Answer {
     let identity = call.module()?;
-    answer(&call, &identity).await
+    connection_response(&call, &identity).await
 }
 
-async fn answer(call: &Call, identity: &Identity) -> Answer {
+async fn connection_response(call: &Call, identity: &Identity) -> Answer {
     let view = call.hub().connection(identity).await?;
     let troubles = call.hub().troubles(identity).await?;
     respond::document(&ConnectionDocument::new(identity, &view, troubles))

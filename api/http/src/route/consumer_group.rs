@@ -1,10 +1,12 @@
+//! `/messages/events/consumerGroups`: creates, reads and deletes consumer groups.
+
 use actix_web::http::StatusCode;
 use roost_model::limits::DEFAULT_CONSUMER_GROUP;
 
 use crate::call::Call;
 use crate::dto::{ConsumerGroupDocument, ErrorBody};
 use crate::error::{ApiError, Code};
-use crate::routes::Answer;
+use crate::respond::Answer;
 use crate::{group, respond};
 
 /// Tells whether a consumer group exists. Roost's own.

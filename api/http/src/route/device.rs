@@ -1,3 +1,5 @@
+//! `/devices`: the registry's devices.
+
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderValue;
 use roost_actors::client::{IdentityDraft, IdentityView};
@@ -7,12 +9,12 @@ use crate::call::Call;
 use crate::dto::{AuthenticationRequest, DeviceDocument, DeviceFields, DeviceRequest, ErrorBody};
 use crate::error::ApiError;
 use crate::headers::{CONTINUATION_HEADER, continuation, if_match, if_none_match};
-use crate::routes::Answer;
+use crate::respond::Answer;
 use crate::{credentials, respond};
 
 /// Back ends ask for as many as a signed integer of theirs can hold; they get what a list may have.
 const MAX_TOP: u64 = i32::MAX as u64;
-/// What a device's document has, or about so much.
+/// Estimated bytes of a device's document.
 const DOCUMENT_BYTES: usize = 800;
 
 /// Lists devices, ordered by id. The headers that page through all of them are Roost's, the rest is
@@ -61,7 +63,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
     }
-    answer(&view)
+    device_response(&view)
 }
 
 /// Creates a device, or updates one when the request has `If-Match`.
@@ -90,7 +92,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         None => create(&call, identity, fields, authentication).await?,
         Some(precondition) => update(&call, identity, fields, authentication, precondition).await?,
     };
-    answer(&view)
+    device_response(&view)
 }
 
 /// Deletes a device, its modules and its keys; its connections end.
@@ -116,7 +118,7 @@ async fn create(
     fields: DeviceFields,
     authentication: Option<AuthenticationRequest>,
 ) -> Result<IdentityView, ApiError> {
-    let authentication = credentials::for_new(authentication)?;
+    let authentication = AuthenticationRequest::for_new(authentication)?;
     Ok(call
         .hub()
         .create_identity(draft(identity, fields, authentication))
@@ -148,7 +150,7 @@ fn draft(
     draft
 }
 
-fn answer(view: &IdentityView) -> Answer {
+fn device_response(view: &IdentityView) -> Answer {
     let document = DeviceDocument::from(view);
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }

@@ -1,9 +1,10 @@
+//! Inspects and purges a device's queue and dead letters.
+
 use crate::call::Call;
 use crate::dto::{DeadLetterDocument, ErrorBody, PurgeDocument, WaitingMessageDocument};
 use crate::error::{ApiError, Code};
 use crate::query::Query;
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Messages of one page.
 const MOST: u64 = 100;

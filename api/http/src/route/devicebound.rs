@@ -1,3 +1,5 @@
+//! `/devices/{id}/messages/devicebound`: sends, receives and settles cloud-to-device messages.
+
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
@@ -12,9 +14,9 @@ use crate::error::ApiError;
 use crate::message::{
     BATCH_CONTENT_TYPE, BatchItem, describe, parse_devicebound, parse_devicebound_item,
 };
-use crate::routes::Answer;
-use crate::server::Spelling;
-use crate::{aside, certificate, headers, respond};
+use crate::respond::Answer;
+use crate::transport::Spelling;
+use crate::{certificate, offload, respond};
 
 /// The time for which a device wants to hold a message: a header or a query parameter.
 const HOLD: &str = "iothub-messagelocktimeout";
@@ -50,7 +52,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     let content_type = call.request.content_type();
     let draft = if content_type.eq_ignore_ascii_case(BATCH_CONTENT_TYPE) {
         let (size, headers) = (body.len(), call.headers().clone());
-        aside::run(size, move || parse_devicebound_item(&headers, &body)).await?
+        offload::run(size, move || parse_devicebound_item(&headers, &body)).await?
     } else {
         parse_devicebound(call.headers(), body)?
     };
@@ -140,10 +142,12 @@ pub(super) fn lock(call: &Call) -> Result<LockToken, ApiError> {
 }
 
 fn request<W>(call: &Call, what: W) -> Result<QueueRequest<W>, ApiError> {
+    let identity = call.device()?;
+    let credential = certificate::credential(&call.request)?;
     Ok(QueueRequest {
-        identity: call.device()?,
-        host: headers::host(&call.request),
-        credential: certificate::credential(&call.request)?,
+        identity,
+        host: call.device_host(&credential),
+        credential,
         what,
     })
 }

@@ -1,3 +1,5 @@
+//! `/messages/events/partitions/{p}`: events as pages or as a server-sent stream.
+
 use actix_web::HttpResponse;
 use actix_web::http::header;
 use roost_actors::client::{EventPage, ReadFrom};
@@ -7,7 +9,7 @@ use crate::call::Call;
 use crate::dto::{ErrorBody, EventDocument, EventPageDocument};
 use crate::error::ApiError;
 use crate::reading::{self, Extent, Reading, Start};
-use crate::routes::Answer;
+use crate::respond::Answer;
 use crate::{group, headers, respond, sse};
 
 /// Reads events of a partition. Roost's own, for back ends without AMQP.

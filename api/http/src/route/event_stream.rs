@@ -1,10 +1,11 @@
+//! `/messages/events`: describes the event stream.
+
 use futures::{StreamExt, TryStreamExt, stream};
 use roost_model::PartitionId;
 
 use crate::call::Call;
 use crate::dto::{ErrorBody, EventStreamDocument, PartitionDocument};
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Partitions that are asked at the same time.
 const CONCURRENCY: usize = 16;

@@ -1,3 +1,5 @@
+//! `/messages/serviceBound/feedback`: back ends receive and settle delivery feedback.
+
 use actix_web::HttpResponse;
 use actix_web::http::header;
 use roost_model::Settlement;
@@ -6,8 +8,7 @@ use super::devicebound::lock;
 use crate::call::Call;
 use crate::dto::{ErrorBody, FeedbackDocument};
 use crate::error::ApiError;
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 const CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.feedback.json";
 

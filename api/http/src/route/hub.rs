@@ -1,15 +1,16 @@
+//! `/admin/hub`: a hub's settings.
+
 use actix_web::http::StatusCode;
 use roost_model::nearest::{Reach, nearest};
-use roost_model::{ETag, HubConfiguration, Precondition};
+use roost_model::{ETag, HubConfiguration, HubName, Precondition};
 use serde_json::{Map, Value};
 
 use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{ErrorBody, HubSchema};
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 use crate::headers::if_match;
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Reads the configuration of the hub. Roost's own.
 #[utoipa::path(get, path = "/admin/hub", tag = "admin", operation_id = "getHub",
@@ -18,7 +19,7 @@ use crate::routes::Answer;
         (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
-    answer(&call.hub().configuration()?)
+    hub_response(&call.hub().configuration()?)
 }
 
 /// Changes the configuration of the hub: all that the request names, or nothing. In force at every node
@@ -30,16 +31,35 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 200, body = HubSchema, headers(("ETag" = String))),
         (status = 400, description = "Something that is no setting, or cannot be so; nothing was changed",
             body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn patch(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let changes: Map<String, Value> = call.json().await?;
     let (present, _) = call.hub().configuration()?;
     let present = serde_json::to_value(&present).map_err(ApiError::internal)?;
     let changes = named(changes, &present, "")?;
-    Record::is_about(&call.request, &names(&changes, "").join(", "));
-    answer(&call.hub().configure(&changes, precondition).await?)
+    Record::set_subject(&call.request, &names(&changes, "").join(", "));
+    check_new_name(&call, &changes)?;
+    hub_response(&call.hub().configure(&changes, precondition).await?)
+}
+
+/// Refuses a name by which the hub would take over clients of other hubs.
+fn check_new_name(call: &Call, changes: &Map<String, Value>) -> Result<(), ApiError> {
+    let name = changes.get("name").and_then(Value::as_str);
+    let Some(name) = name.and_then(|name| HubName::parse(name).ok()) else {
+        return Ok(());
+    };
+    // The cluster refuses the name of another hub, with that as the cause.
+    let is_taken = call.edge().named(name.as_str()).is_ok() && !call.edge().is_hub(name.as_str());
+    if is_taken || call.edge().may_rename_to(&name) {
+        return Ok(());
+    }
+    let text = format!(
+        "{name} is an address of the nodes or stands in their certificate, so clients of other hubs may dial it: \
+         it can be an alias of this hub, but not its name"
+    );
+    Err(ApiError::new(Code::CONFLICT, text))
 }
 
 /// The changes with the names of settings as the hub writes them. `section`: where they stand, with a dot behind it.
@@ -90,7 +110,7 @@ fn names(changes: &Map<String, Value>, section: &str) -> Vec<String> {
     names.collect()
 }
 
-fn answer((configuration, etag): &(HubConfiguration, ETag)) -> Answer {
+fn hub_response((configuration, etag): &(HubConfiguration, ETag)) -> Answer {
     respond::tagged(StatusCode::OK, &etag.to_string(), configuration)
 }
 

@@ -1,3 +1,5 @@
+//! `/devices/keys/regenerate`: replaces the keys of identities.
+
 use actix_web::http::StatusCode;
 use roost_model::ErrorCode;
 
@@ -5,8 +7,7 @@ use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{ErrorBody, RegenerateKeysRequest, RegenerateKeysResult};
 use crate::error::ApiError;
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Replaces or swaps the keys of up to 100 devices and modules; connections that rest on a replaced
 /// key end.
@@ -40,14 +41,14 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
         }
     }
     if let [identity] = identities.as_slice() {
-        Record::is_about(&call.request, &identity.to_string());
+        Record::set_subject(&call.request, &identity.to_string());
     }
     let mut result = RegenerateKeysResult::new(which);
     for (identity, outcome) in call.hub().regenerate_keys(identities, which).await {
         result.take(&identity, outcome);
     }
     let (rotated, failed) = (result.rotated_keys.len(), result.errors.len());
-    Record::has_counts(&call.request, rotated, failed);
+    Record::set_counts(&call.request, rotated, failed);
     if result.errors.is_empty() {
         return respond::document(&result);
     }

@@ -1,10 +1,11 @@
+//! `/twins/{id}/methods`: invokes direct methods.
+
 use roost_model::Identity;
 
 use crate::call::Call;
 use crate::dto::{ErrorBody, MethodAnswerDocument, MethodRequest};
 use crate::error::ApiError;
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Has a device do something and waits for its answer.
 #[utoipa::path(post, path = "/twins/{id}/methods", tag = "service",

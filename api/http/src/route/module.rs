@@ -1,11 +1,13 @@
+//! `/devices/{id}/modules`: the registry's modules.
+
 use actix_web::http::StatusCode;
 use roost_actors::client::{IdentityDraft, IdentityView};
 use roost_model::{Authentication, Identity, Precondition};
 
 use crate::call::Call;
-use crate::dto::{ErrorBody, ModuleDocument, ModuleRequest};
+use crate::dto::{AuthenticationRequest, ErrorBody, ModuleDocument, ModuleRequest};
 use crate::headers::{if_match, if_none_match};
-use crate::routes::Answer;
+use crate::respond::Answer;
 use crate::{credentials, respond};
 
 /// Lists the modules of a device. An IoT Edge device may do so with its own credential, and likewise read, change and
@@ -39,7 +41,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
     }
-    answer(StatusCode::OK, &view)
+    module_response(StatusCode::OK, &view)
 }
 
 /// Creates a module, or updates one when the request has `If-Match`.
@@ -69,16 +71,16 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let hub = call.hub();
     match precondition {
         None => {
-            let authentication = credentials::for_new(authentication)?;
+            let authentication = AuthenticationRequest::for_new(authentication)?;
             let draft = draft(identity, authentication, managed_by);
             let view = hub.create_identity(draft).await?;
-            answer(StatusCode::CREATED, &view)
+            module_response(StatusCode::CREATED, &view)
         }
         Some(precondition) => {
             let authentication = credentials::for_update(hub, &identity, authentication).await?;
             let draft = draft(identity, authentication, managed_by);
             let view = hub.update_identity(draft, precondition).await?;
-            answer(StatusCode::OK, &view)
+            module_response(StatusCode::OK, &view)
         }
     }
 }
@@ -115,7 +117,7 @@ fn draft(
     }
 }
 
-fn answer(status: StatusCode, view: &IdentityView) -> Answer {
+fn module_response(status: StatusCode, view: &IdentityView) -> Answer {
     let document = ModuleDocument::from(view);
     respond::tagged(status, &document.etag, &document)
 }

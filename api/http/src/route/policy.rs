@@ -1,3 +1,5 @@
+//! `/admin/policies`: shared access policies.
+
 use actix_web::http::StatusCode;
 use roost_model::{KeySlot, Precondition, SharedAccessPolicy};
 
@@ -5,8 +7,7 @@ use crate::call::Call;
 use crate::dto::{ErrorBody, PolicyDocument, PolicyRequest};
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Lists the shared access policies, without their keys. Roost's own.
 #[utoipa::path(get, path = "/admin/policies", tag = "admin", operation_id = "listPolicies",
@@ -27,11 +28,11 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
-    answer(StatusCode::OK, &existing(&call)?)
+    policy_response(StatusCode::OK, &existing(&call)?)
 }
 
-/// Creates or changes a shared access policy. Keys that are not given stay, or are made. In force at
-/// every node, and sessions of devices that lose their ground are cut, when the answer comes. Roost's own.
+/// Creates or changes a shared access policy. Keys that are not given stay, or are made. When the answer comes, it is
+/// in force at every node, and the sessions that it revokes are closed. Roost's own.
 #[utoipa::path(put, path = "/admin/policies/{name}", tag = "admin", operation_id = "putPolicy",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
@@ -54,7 +55,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         None => StatusCode::CREATED,
     };
     let draft = request.check(name)?;
-    answer(status, &call.hub().put_policy(draft, precondition).await?)
+    policy_response(status, &call.hub().put_policy(draft, precondition).await?)
 }
 
 /// Deletes a shared access policy; the last one with all permissions stays. Roost's own.
@@ -96,7 +97,7 @@ pub(crate) async fn regenerate(call: Call) -> Answer {
     let policy = hub
         .regenerate_policy_key(&policy.name, slot, precondition)
         .await?;
-    answer(StatusCode::OK, &policy)
+    policy_response(StatusCode::OK, &policy)
 }
 
 fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
@@ -108,7 +109,7 @@ fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
     })
 }
 
-fn answer(status: StatusCode, policy: &SharedAccessPolicy) -> Answer {
+fn policy_response(status: StatusCode, policy: &SharedAccessPolicy) -> Answer {
     let document = PolicyDocument::from(policy);
     respond::tagged(status, &document.etag, &document)
 }

@@ -1,7 +1,8 @@
+//! `/statistics`: counts of devices and connections.
+
 use crate::call::Call;
 use crate::dto::{ErrorBody, RegistryStatisticsDocument, ServiceStatisticsDocument};
-use crate::respond;
-use crate::routes::Answer;
+use crate::respond::{self, Answer};
 
 /// Counts the devices of the registry.
 #[utoipa::path(get, path = "/statistics/devices", tag = "registry",

@@ -1,3 +1,5 @@
+//! `/devices/{id}/messages/events`: telemetry over HTTPS.
+
 use actix_web::HttpMessage;
 use roost_edge::SendRequest;
 use roost_model::{Event, Identity};
@@ -6,8 +8,8 @@ use crate::call::Call;
 use crate::dto::{ErrorBody, RawBody};
 use crate::error::ApiError;
 use crate::message::{BATCH_CONTENT_TYPE, BatchItem, parse_batch, parse_single};
-use crate::routes::Answer;
-use crate::{aside, certificate, headers, respond};
+use crate::respond::Answer;
+use crate::{certificate, headers, offload, respond};
 
 /// Sends a message, or a batch of them, as a device.
 ///
@@ -52,7 +54,7 @@ pub(crate) async fn post_module(call: Call) -> Answer {
 
 async fn post(mut call: Call, identity: Identity) -> Answer {
     let credential = certificate::credential(&call.request)?;
-    let host = headers::host(&call.request);
+    let host = call.device_host(&credential);
     let edge = call.edge();
     edge.admit(identity.clone(), &host, credential.clone())
         .await?;
@@ -76,7 +78,7 @@ async fn events(call: &mut Call) -> Result<Vec<Event>, ApiError> {
         .content_type()
         .eq_ignore_ascii_case(BATCH_CONTENT_TYPE)
     {
-        aside::run(body.len(), move || parse_batch(&body, &limits)).await
+        offload::run(body.len(), move || parse_batch(&body, &limits)).await
     } else {
         Ok(vec![parse_single(call.headers(), body, &limits)?])
     }

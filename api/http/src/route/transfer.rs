@@ -1,9 +1,11 @@
+//! `/admin/export` and `/admin/import`: the registry as a stream of lines.
+
 use actix_web::HttpResponse;
 use actix_web::http::header::{CONTENT_TYPE, HeaderName};
 
 use crate::call::Call;
 use crate::dto::{Contents, ErrorBody, ExportLine, ImportReport, ImportRequest};
-use crate::routes::Answer;
+use crate::respond::Answer;
 use crate::{body, export, import};
 
 /// One JSON document a line.

@@ -1,3 +1,5 @@
+//! `/twins`: reads, patches and replaces twins.
+
 use actix_web::web::Bytes;
 use roost_actors::client::TwinView;
 use roost_model::{Identity, Precondition};
@@ -6,8 +8,8 @@ use crate::call::Call;
 use crate::dto::{ErrorBody, TwinDocumentSchema, TwinRequest};
 use crate::error::ApiError;
 use crate::headers::if_match;
-use crate::routes::Answer;
-use crate::{aside, respond};
+use crate::respond::Answer;
+use crate::{offload, respond};
 
 /// Reads a device's twin.
 #[utoipa::path(get, path = "/twins/{id}", tag = "service", operation_id = "getTwin",
@@ -117,7 +119,7 @@ pub(crate) async fn put_module(call: Call) -> Answer {
 }
 
 async fn get(call: &Call, identity: &Identity) -> Answer {
-    answer(call.hub().twin(identity).await?).await
+    twin_response(call.hub().twin(identity).await?).await
 }
 
 async fn change(mut call: Call, identity: Identity, replace: bool) -> Answer {
@@ -125,12 +127,12 @@ async fn change(mut call: Call, identity: Identity, replace: bool) -> Answer {
     let limits = call.edge().limits();
     let change = move |request: TwinRequest| request.into_change(replace, precondition, &limits);
     let change = call.json_as(change).await?;
-    answer(call.hub().update_twin(&identity, change).await?).await
+    twin_response(call.hub().update_twin(&identity, change).await?).await
 }
 
-async fn answer(view: TwinView) -> Answer {
+async fn twin_response(view: TwinView) -> Answer {
     let etag = view.etag().to_string();
     let size = view.twin.bytes().map_or(0, Bytes::len);
     let text = move || serde_json::to_vec(&view.document()).map_err(ApiError::internal);
-    respond::with_tag(respond::json(aside::run(size, text).await?), &etag)
+    respond::with_tag(respond::json(offload::run(size, text).await?), &etag)
 }

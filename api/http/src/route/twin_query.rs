@@ -1,14 +1,16 @@
+//! `/devices/query`: queries over twins.
+
 use actix_web::HttpResponse;
 use actix_web::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_actors::QueryExplanation;
 use roost_model::limits::DEFAULT_QUERY_PAGE;
 
-use crate::aside;
 use crate::call::Call;
 use crate::dto::{ErrorBody, QueryRequest};
 use crate::error::{ApiError, JSON};
-use crate::routes::Answer;
+use crate::offload;
+use crate::respond::Answer;
 
 const MAX_ITEM_COUNT: &str = "x-ms-max-item-count";
 const CONTINUATION: HeaderName = HeaderName::from_static("x-ms-continuation");
@@ -58,10 +60,10 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     }
     let size = page.rows.iter().map(|row| row.len() + 1).sum::<usize>() + 2;
     let rows = move || Ok(array(&page.rows, size));
-    Ok(response.body(aside::run(size / COPYING, rows).await?))
+    Ok(response.body(offload::run(size / COPYING, rows).await?))
 }
 
-/// What the rows are. The C# SDK minds the letter case: it looks for these names in an enumeration.
+/// The type of the result's rows. The C# SDK minds the letter case: it looks for these names in an enumeration.
 fn item_type(twins: bool) -> &'static str {
     if twins { "Twin" } else { "Raw" }
 }

@@ -1,6 +1,8 @@
+//! The WebSocket endpoints for MQTT and AMQP.
+
 use crate::call::Call;
 use crate::dto::ErrorBody;
-use crate::routes::Answer;
+use crate::respond::Answer;
 use crate::tunnel;
 
 /// Opens a WebSocket that carries MQTT or AMQP. The client authenticates inside, as it would without
@@ -29,7 +31,7 @@ pub(crate) async fn open_for_readers(call: Call) -> Answer {
 async fn tunnelled(mut call: Call) -> Answer {
     let payload = call.take_payload()?;
     let tunnels = &call.state().tunnels;
-    let longest = call.edge().limits().max_payload_bytes();
+    let longest = call.edge().largest_payload();
     let shutdown = call.shutdown().clone();
     tunnel::open(&call.request, payload, tunnels, longest, shutdown).await
 }

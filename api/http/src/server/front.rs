@@ -23,9 +23,9 @@ use actix_web::{App, HttpResponse};
 use rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{self, Ended};
-use super::stream::TlsConnection;
 use crate::observe::observe;
+use crate::transport::TlsConnection;
+use crate::transport::connection::{self, Ended};
 use crate::{HttpConfig, certificate};
 
 /// How long a client may take to close its side after an answer that ends the connection.
@@ -34,7 +34,7 @@ const GOODBYE: Duration = Duration::from_secs(1);
 type Body = EitherBody<BoxBody>;
 type Routes = BoxServiceFactory<(), Request, ServiceResponse<Body>, HttpResponse, ()>;
 
-/// What each worker makes its service from.
+/// The parts from which each worker builds its service.
 #[derive(Clone)]
 pub(super) struct Front<R> {
     pub(super) config: HttpConfig,
@@ -100,7 +100,9 @@ where
             // A long poll ends when its client goes away.
             .h1_allow_half_closed(false)
             .graceful_shutdown_signal(move || shutdown.clone().cancelled_owned())
-            .on_connect_ext(|connection: &T, data| certificate::remember(connection, data))
+            .on_connect_ext(|connection: &T, data| {
+                certificate::store_connection_data(connection, data)
+            })
             .finish(boxed::factory(map_config(app, |()| AppConfig::default())))
     }
 

@@ -1,3 +1,5 @@
+//! Starts the threads of an HTTP listener.
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use crate::HttpConfig;
 /// Connections that the kernel completes before a worker takes them.
 const BACKLOG: u32 = 1024;
 
-/// What a listener needs besides its routes.
+/// The parameters of a listener besides its routes.
 pub(crate) struct Launch {
     /// Of the thread.
     pub(crate) name: &'static str,

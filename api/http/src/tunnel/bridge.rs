@@ -1,3 +1,5 @@
+//! Copies bytes between a WebSocket and a local socket.
+
 use std::time::Duration;
 
 use actix_web::web::{Bytes, BytesMut};
@@ -55,7 +57,7 @@ async fn both_ways(
             last_words.ok().flatten().unwrap_or(CloseCode::Normal)
         }
         Either::Right((Some(code), _)) => code,
-        // What the device said last may not be read yet.
+        // The device's last frames may still be unread.
         Either::Right((None, inbound)) => match inbound.await {
             Inbound::Ended(code) => code,
             Inbound::Refused => CloseCode::Normal,

@@ -1,3 +1,5 @@
+//! Maps WebSocket subprotocols to local sockets.
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

@@ -177,7 +177,7 @@ async fn the_hub_learns_when_the_device_closes_or_vanishes() {
 }
 
 #[tokio::test]
-async fn what_a_device_says_before_it_vanishes_arrives() {
+async fn the_last_bytes_of_a_vanishing_device_arrive() {
     for _ in 0..20 {
         let mut pair = connect("mqtt").await;
         let words: Vec<u8> = (0..5).flat_map(|_| frame(BINARY, true, b"done")).collect();
@@ -213,7 +213,7 @@ async fn a_shutdown_says_goodbye() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_tunnelled_is_refused() {
+async fn a_request_that_cannot_be_tunnelled_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let listener = listen(&directory.path().join("nobody.sock"));
 

@@ -1,3 +1,5 @@
+//! Acknowledgements, and the futures that wait for them.
+
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -75,7 +77,7 @@ impl Batch {
     }
 }
 
-/// Who waits for the answer to a packet id.
+/// The waiter for the acknowledgement of a packet id.
 #[derive(Debug)]
 pub(super) enum Waiter {
     Publish(oneshot::Sender<()>),

@@ -36,7 +36,7 @@ impl QoS {
     }
 }
 
-/// What a broker sends.
+/// A packet from the broker.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Packet {
     ConnAck { session_present: bool, code: u8 },

@@ -1,3 +1,5 @@
+//! Errors of the client.
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

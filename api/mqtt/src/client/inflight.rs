@@ -1,3 +1,5 @@
+//! The packet ids that await an acknowledgement.
+
 use std::collections::VecDeque;
 
 use super::ack::{Answer, Waiter};
@@ -22,9 +24,9 @@ struct Place {
     is_publish: bool,
 }
 
-/// What an answer did.
+/// The effect of an acknowledgement.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Answered {
+pub(super) enum AckEffect {
     /// So many publishes have left the front of the queue.
     Freed(usize),
     /// No such packet waits, or it waits for another kind of answer.
@@ -54,16 +56,16 @@ impl Inflight {
         let _ = self.queue.pop_back();
     }
 
-    pub(super) fn answer(&mut self, id: u16, answer: Answer) -> Answered {
+    pub(super) fn answer(&mut self, id: u16, answer: Answer) -> AckEffect {
         let Some(index) = self.index(id) else {
-            return Answered::Unknown;
+            return AckEffect::Unknown;
         };
         let waiter = self
             .queue
             .get_mut(index)
             .and_then(|place| place.waiter.take());
         if !waiter.is_some_and(|waiter| waiter.answer(answer)) {
-            return Answered::Unknown;
+            return AckEffect::Unknown;
         }
         let mut freed = 0;
         while self
@@ -74,7 +76,7 @@ impl Inflight {
             freed += usize::from(self.queue.pop_front().is_some_and(|place| place.is_publish));
             self.first += 1;
         }
-        Answered::Freed(freed)
+        AckEffect::Freed(freed)
     }
 
     fn index(&self, id: u16) -> Option<usize> {
@@ -82,7 +84,7 @@ impl Inflight {
         usize::try_from((number + IDS - self.first % IDS) % IDS).ok()
     }
 
-    /// Drops every waiter; whoever waits learns that the connection has ended.
+    /// Drops every waiter, which tells it that the connection has ended.
     pub(super) fn clear(&mut self) {
         self.first += self.queue.len() as u64;
         self.queue.clear();
@@ -105,7 +107,7 @@ mod tests {
         let ids: Vec<_> = (0..3).map(|_| inflight.push(publish()).unwrap()).collect();
         assert_eq!(ids, [1, 2, 3]);
         for id in ids {
-            assert_eq!(inflight.answer(id, Answer::Publish), Answered::Freed(1));
+            assert_eq!(inflight.answer(id, Answer::Publish), AckEffect::Freed(1));
         }
         assert_eq!(inflight.len(), 0);
     }
@@ -116,10 +118,13 @@ mod tests {
         let (sender, mut receiver) = oneshot::channel();
         let first = inflight.push(publish()).unwrap();
         let second = inflight.push(Waiter::Publish(sender)).unwrap();
-        assert_eq!(inflight.answer(second, Answer::Publish), Answered::Freed(0));
+        assert_eq!(
+            inflight.answer(second, Answer::Publish),
+            AckEffect::Freed(0)
+        );
         assert_eq!(receiver.try_recv(), Ok(()));
-        assert_eq!(inflight.answer(second, Answer::Publish), Answered::Unknown);
-        assert_eq!(inflight.answer(first, Answer::Publish), Answered::Freed(2));
+        assert_eq!(inflight.answer(second, Answer::Publish), AckEffect::Unknown);
+        assert_eq!(inflight.answer(first, Answer::Publish), AckEffect::Freed(2));
     }
 
     #[test]
@@ -128,17 +133,17 @@ mod tests {
         for round in 0..200_000_u64 {
             let id = inflight.push(publish()).unwrap();
             assert_eq!(u64::from(id), round % IDS + 1);
-            assert_eq!(inflight.answer(id, Answer::Publish), Answered::Freed(1));
+            assert_eq!(inflight.answer(id, Answer::Publish), AckEffect::Freed(1));
         }
     }
 
     #[test]
     fn answers_that_nobody_waits_for_are_found_out() {
         let mut inflight = Inflight::default();
-        assert_eq!(inflight.answer(1, Answer::Publish), Answered::Unknown);
-        assert_eq!(inflight.answer(0, Answer::Publish), Answered::Unknown);
+        assert_eq!(inflight.answer(1, Answer::Publish), AckEffect::Unknown);
+        assert_eq!(inflight.answer(0, Answer::Publish), AckEffect::Unknown);
         let id = inflight.push(publish()).unwrap();
-        assert_eq!(inflight.answer(id, Answer::Unsubscribe), Answered::Unknown);
+        assert_eq!(inflight.answer(id, Answer::Unsubscribe), AckEffect::Unknown);
     }
 
     #[test]

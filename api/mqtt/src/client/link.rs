@@ -1,3 +1,5 @@
+//! The shared state of a client connection: write buffer and packets in flight.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,7 +10,7 @@ use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use super::ack::{Ack, Answer, Batch, Waiter};
 use super::codec::{EncodeError, QoS, encode};
 use super::error::{ClientError, Ended};
-use super::inflight::{Answered, Inflight};
+use super::inflight::{AckEffect, Inflight};
 use super::options::ConnectOptions;
 
 /// Outgoing bytes above which publishers wait for the writer.
@@ -17,7 +19,7 @@ const HIGH_WATER: usize = 1 << 20;
 /// Largest window; ids must stay unique even if acknowledgements come out of order.
 const MAX_WINDOW: usize = 60_000;
 
-/// What the handles of a connection share with its two tasks.
+/// The state that the handles of a connection share with its two tasks.
 #[derive(Debug)]
 pub(super) struct Link {
     state: Mutex<State>,
@@ -38,9 +40,9 @@ struct State {
     finishing: bool,
 }
 
-/// What the writer should do next.
+/// The writer's next step.
 #[derive(Debug)]
-pub(super) enum Work {
+pub(super) enum WriterStep {
     Write(BytesMut),
     /// Everything is written and DISCONNECT was the last packet.
     Finish,
@@ -192,18 +194,18 @@ impl Link {
 
     // === what the tasks do ===
 
-    pub(super) fn next_work(&self) -> Work {
+    pub(super) fn next_work(&self) -> WriterStep {
         let mut state = self.state.lock();
         if !state.buffer.is_empty() {
             let buffer = state.buffer.split();
             drop(state);
             self.drained.notify_waiters();
-            return Work::Write(buffer);
+            return WriterStep::Write(buffer);
         }
         if state.finishing {
-            Work::Finish
+            WriterStep::Finish
         } else {
-            Work::Wait
+            WriterStep::Wait
         }
     }
 
@@ -214,11 +216,11 @@ impl Link {
     /// False if the packet id is unknown.
     pub(super) fn answer(&self, id: u16, answer: Answer) -> bool {
         match self.state.lock().inflight.answer(id, answer) {
-            Answered::Freed(places) => {
+            AckEffect::Freed(places) => {
                 self.window.add_permits(places);
                 true
             }
-            Answered::Unknown => false,
+            AckEffect::Unknown => false,
         }
     }
 

@@ -1,3 +1,5 @@
+//! The options of a client connection.
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +41,7 @@ pub struct Tls {
     pub server_name: ServerName<'static>,
 }
 
-/// What the broker publishes if the connection is lost.
+/// The message that the broker publishes if the connection is lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Will {
     pub topic: String,

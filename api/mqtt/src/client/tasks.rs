@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::ack::Answer;
 use super::codec::{self, DecodeError, Packet, Publish};
 use super::error::Ended;
-use super::link::{Link, Work};
+use super::link::{Link, WriterStep};
 use super::options::ConnectOptions;
 use super::{Message, QoS};
 
@@ -160,13 +160,13 @@ impl<S: AsyncWrite + Send> Writer<S> {
     async fn write_all(&mut self) -> Ended {
         loop {
             match self.link.next_work() {
-                Work::Write(bytes) => {
+                WriterStep::Write(bytes) => {
                     if let Err(error) = self.write(&bytes).await {
                         return Ended::Io(Arc::new(error));
                     }
                 }
-                Work::Finish => return Ended::Disconnected,
-                Work::Wait => tokio::select! {
+                WriterStep::Finish => return Ended::Disconnected,
+                WriterStep::Wait => tokio::select! {
                     () = self.link.wait_for_work() => {}
                     () = idle(self.keep_alive) => {
                         if !self.link.ping() {

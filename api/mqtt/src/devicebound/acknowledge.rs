@@ -20,7 +20,7 @@ type Session = v3::Session<Rc<Connection>>;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TakeAcknowledgements;
 
-/// What handles all other packets.
+/// The service for all other packets.
 pub(crate) struct Others<S>(S);
 
 impl<S> Middleware<S, Session> for TakeAcknowledgements {

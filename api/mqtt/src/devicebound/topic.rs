@@ -24,7 +24,7 @@ use roost_model::{Acknowledge, Identity, SystemProperty, Timestamp};
 use crate::azure::{RESERVED, own_topic};
 use crate::topic::bag;
 
-/// A string of MQTT has at most so many bytes (MQTT 3.1.1, 1.5.3).
+/// Bytes of the longest string in MQTT (MQTT 3.1.1, 1.5.3).
 const MAX_TOPIC: usize = u16::MAX as usize;
 
 const ENCODED: &AsciiSet = &RESERVED.add(b'~');
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_into_a_topic_is_sent_and_one_byte_more_is_not() {
+    fn the_longest_topic_is_sent_and_one_byte_more_is_not() {
         let identity = "dev".parse().unwrap();
         let room = MAX_TOPIC - written("dev", &message(&[], &[("k", Some("v"))])).len();
         let fits = "v".repeat(room + 1);
@@ -254,7 +254,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_sent_reads_back(
+        fn a_sent_value_reads_back(
             id in "\\PC{1,30}",
             pairs in prop::collection::btree_map("[A-Za-z0-9.!*~-]{1,12}", "\\PC{1,20}", 0..6),
         ) {

@@ -21,12 +21,12 @@ use roost_model::CertificateChain;
 use rustls::PeerIncompatible;
 
 use super::length_guard::LengthGuard;
-use super::{Certificates, Slot, Worker};
-use crate::connection::{Connection, control};
+use crate::connection::{Connection, Worker, control};
 use crate::devicebound::TakeAcknowledgements;
 use crate::handshake::handshake;
 use crate::preface::{PrefaceCodec, arrival};
 use crate::publish::publish;
+use crate::slot::{Certificates, Slot};
 use crate::subscribe::protocol;
 
 type Mqtt = Pipeline<(Rc<Slot>, IoBoxed), (), MqttError<Infallible>>;
@@ -43,7 +43,7 @@ pub(super) struct TunnelFront {
     back: Back,
 }
 
-/// What both have behind them.
+/// The MQTT service behind both transports.
 struct Back {
     mqtt: Mqtt,
     worker: Rc<Worker>,
@@ -79,8 +79,8 @@ impl Service<(), Io> for TlsFront {
         };
         let worker = &self.back.worker;
         tokio::select! {
-            () = worker.edge.turn_to_come() => {}
-            // it would take somebody else's turn
+            () = worker.edge.wait_for_admission() => {}
+            // a closed connection must not use up an admission slot
             _ = io.on_disconnect() => {
                 tracing::debug!(%peer, "connection closed before its TLS handshake");
                 return Ok(());
@@ -242,8 +242,7 @@ fn mqtt(worker: Rc<Worker>) -> Mqtt {
     Pipeline::new((), server)
 }
 
-/// What the client showed; none when it showed nothing. A resumed session brings what the first one
-/// brought.
+/// The client certificates, if there are any. A resumed session brings what the first one brought.
 fn certificates(io: &Io<Layer<TlsServerFilter>>) -> Option<Certificates> {
     let shown = io.query::<PeerCertChain<'_>>();
     let shown = shown.as_ref().filter(|shown| !shown.0.is_empty())?;

@@ -8,6 +8,8 @@ use std::io::{self, ErrorKind};
 
 use ntex::io::{FilterBuf, FilterLayer};
 
+use crate::error::PacketTooLong;
+
 /// Bytes of a packet other than CONNECT and PUBLISH: room for the longest filter that MQTT allows, and more. Ours.
 const MAX_CONTROL_PACKET: u32 = 128 << 10;
 const CONNECT: u8 = 1;
@@ -17,7 +19,7 @@ const PUBLISH: u8 = 3;
 #[derive(Debug, Default)]
 pub(super) struct LengthGuard(Cell<Next>);
 
-/// What the next byte is.
+/// The meaning of the next byte.
 #[derive(Debug, Clone, Copy, Default)]
 enum Next {
     #[default]
@@ -52,9 +54,10 @@ impl LengthGuard {
                 } => {
                     let so_far = so_far | u32::from(byte & 0x7f) << shift;
                     if so_far > MAX_CONTROL_PACKET && ![CONNECT, PUBLISH].contains(&kind) {
-                        let reason = format!(
-                            "a packet of type {kind} has more than {MAX_CONTROL_PACKET} bytes"
-                        );
+                        let reason = PacketTooLong {
+                            kind,
+                            limit: MAX_CONTROL_PACKET,
+                        };
                         return Err(io::Error::new(ErrorKind::InvalidData, reason));
                     }
                     // The framework refuses a fifth byte.
@@ -108,6 +111,7 @@ impl FilterLayer for LengthGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Ending;
 
     #[test]
     fn only_a_long_control_packet_is_refused_however_the_bytes_arrive() {
@@ -124,7 +128,11 @@ mod tests {
             let guard = LengthGuard::default();
             let scan = |bytes: &[u8]| bytes.chunks(size).try_for_each(|piece| guard.scan(piece));
             scan(&legal).unwrap();
-            assert!(scan(&too_long).is_err(), "in pieces of {size}");
+            let ending = Ending::of_socket(scan(&too_long).err()).to_string();
+            assert_eq!(
+                ending, "a SUBSCRIBE packet has more than 131072 bytes",
+                "in pieces of {size}"
+            );
         }
     }
 }

@@ -1,3 +1,5 @@
+//! Binds the sockets of the MQTT server.
+
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixListener;
@@ -40,7 +42,7 @@ impl Listeners {
     }
 }
 
-/// What to do about a bind error.
+/// The remedy for a bind error.
 pub(super) fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::AddrInUse => "stop the program that listens there, or choose another port",

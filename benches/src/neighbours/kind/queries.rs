@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use reqwest::Method;
-use roost_model::limits::{MAX_QUERY_CHARS, MAX_QUERY_COLUMNS};
+use roost_model::limits::MAX_QUERY_CHARS;
 use serde_json::json;
 
 use super::registry::{self, FULL_TWIN};
@@ -94,7 +94,8 @@ pub(super) fn order(node: &Node, fleet: &Fleet, size: Size) -> Https {
 /// One row that holds the same properties again and again.
 pub(super) async fn columns(node: &Node, size: Size) -> anyhow::Result<Https> {
     registry::twin(node, Size::Whole).await?.send().await?;
-    let columns = (0..size.of(MAX_QUERY_COLUMNS)).map(|number| format!("properties AS c{number}"));
+    // About as many as fit the longest row.
+    let columns = (0..size.of(10)).map(|number| format!("properties AS c{number}"));
     let columns = columns.collect::<Vec<_>>().join(",");
     let query = format!("SELECT {columns} FROM devices WHERE deviceId = '{FULL_TWIN}'");
     Ok(ask(node, &query))

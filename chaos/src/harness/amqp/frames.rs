@@ -1,4 +1,4 @@
-//! What a client says when nothing is wrong.
+//! The frames of a well-behaved client.
 
 use bytes::Bytes;
 use roost_amqp::codec::message::{Body, Message, MessageId, Properties};

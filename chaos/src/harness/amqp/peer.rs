@@ -37,7 +37,7 @@ pub struct Peer {
 pub struct Said {
     /// Its session.
     pub channel: u16,
-    /// What it is.
+    /// The frame's performative.
     pub performative: Performative,
     /// The message of a transfer.
     pub payload: Bytes,

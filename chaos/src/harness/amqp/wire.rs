@@ -28,7 +28,7 @@ pub struct Wire {
     output: BytesMut,
 }
 
-/// What a node says next.
+/// The next thing that a node sends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heard {
     /// A protocol header.
@@ -136,7 +136,7 @@ impl Wire {
         }
     }
 
-    /// What has arrived whole, without waiting for more.
+    /// Decodes input that has arrived whole, without waiting for more.
     fn parse(&mut self) -> anyhow::Result<Option<Heard>> {
         let Some(header) = self.input.first_chunk::<HEADER>().copied() else {
             return Ok(None);

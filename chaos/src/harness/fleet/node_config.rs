@@ -10,7 +10,7 @@ pub(super) struct NodeConfig {
     pub(super) id: u64,
     pub(super) hub: &'static str,
     pub(super) address: Ipv4Addr,
-    /// Of every node there will ever be: names that clients may use for the hub.
+    /// The addresses of all present and future nodes, which clients may use as names of the hub.
     pub(super) addresses: Vec<Ipv4Addr>,
     pub(super) peers: Vec<(u64, Ipv4Addr)>,
     pub(super) partitions: u16,

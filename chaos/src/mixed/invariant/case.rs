@@ -13,7 +13,7 @@ use crate::mixed::session::Session;
 /// Writers that share a device.
 const WRITERS: usize = 2;
 
-/// What is known of a device, in milliseconds since a moment.
+/// The records of a device, in milliseconds since a moment.
 pub(super) struct Case {
     pub(super) ledger: Ledger,
     history: History,
@@ -56,7 +56,7 @@ impl Case {
         }
     }
 
-    /// What an invariant finds broken.
+    /// The breaches that an invariant finds.
     pub(super) fn check<'a>(
         &'a self,
         invariant: fn(&Facts<'_>, &mut Findings),

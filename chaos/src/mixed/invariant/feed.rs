@@ -55,7 +55,7 @@ fn order(connection: &Connection) -> Option<String> {
     ))
 }
 
-/// What the device makes of what it was sent.
+/// The properties as the device derives them from its notifications.
 fn content(connection: &Connection, contents: &Contents<'_>) -> Option<String> {
     let (read, document) = connection.read.as_ref()?;
     let mut has = properties(document);

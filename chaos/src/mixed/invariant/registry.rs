@@ -5,7 +5,7 @@ use super::{Facts, Findings};
 use crate::mixed::ledger::EntryCall;
 use crate::mixed::workload::entry::count;
 
-/// A tag lets one write of a registry entry through at most, so that nobody's count is lost; whoever begins after
+/// A tag lets one write of a registry entry through at most, so that no count is lost; a client that begins after
 /// another was told of a count reads that or a later one, whatever node is asked, and all nodes have the same in
 /// the end.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {

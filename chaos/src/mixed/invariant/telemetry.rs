@@ -12,7 +12,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     findings.evidence.sdk_messages += acked.iter().filter(|acked| **acked).count() as u64;
 }
 
-/// What is wrong with the first message that is not where it should be. `acked` has every message that was sent.
+/// Describes the first message that is not where it should be. `acked` has every message that was sent.
 fn first_missing(acked: &[bool], stored: &[Run]) -> Option<String> {
     let number = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let mut next = 0;

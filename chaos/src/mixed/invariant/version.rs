@@ -10,11 +10,11 @@ pub(super) struct Told {
     pub(super) begun: Instant,
     pub(super) ended: Instant,
     pub(super) version: u64,
-    /// Whoever was told has made this version.
+    /// The client that was told of this version has written it.
     pub(super) write: bool,
 }
 
-/// Whoever begins after another was told of a version reads that one or a later one, and whoever
+/// A client that begins after another was told of a version reads that one or a later one, and one that
 /// writes makes a later one: versions never go back, whatever node is asked.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;

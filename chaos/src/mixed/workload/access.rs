@@ -22,7 +22,7 @@ pub(in crate::mixed) async fn admit(ledger: Arc<Ledger>, mut back_end: BackEnd, 
     let path = format!("/devices/{}", ledger.guest());
     while turns.next().await {
         let read = back_end
-            .ask(|node| node.authorized(Method::GET, &path))
+            .send_request(|node| node.authorized(Method::GET, &path))
             .await;
         let Outcome::Acked(entry) = read else {
             continue;
@@ -37,7 +37,7 @@ pub(in crate::mixed) async fn admit(ledger: Arc<Ledger>, mut back_end: BackEnd, 
         let request = |node: &ServiceClient| {
             if_match(node, Method::PUT, &path, &wanted["etag"]).json(&wanted)
         };
-        let answer = back_end.ask(request).await;
+        let answer = back_end.send_request(request).await;
         ledger.access.note(access, begun, answer.map(drop));
     }
 }

@@ -30,7 +30,7 @@ pub(in crate::mixed) async fn write(
         };
         let begun = Instant::now();
         let answer = back_end
-            .ask(|node| node.authorized(Method::PATCH, &path).json(&body))
+            .send_request(|node| node.authorized(Method::PATCH, &path).json(&body))
             .await;
         let seen = answer.map(|answer| answer.seen());
         ledger.desired[writer].note(mark, begun, seen);

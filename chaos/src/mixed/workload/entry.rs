@@ -23,7 +23,7 @@ pub(in crate::mixed) async fn write(
     while turns.next().await {
         let begun = Instant::now();
         let read = back_end
-            .ask(|node| node.authorized(Method::GET, &path))
+            .send_request(|node| node.authorized(Method::GET, &path))
             .await;
         let (mut entry, read) = match read {
             Outcome::Acked(answer) => {
@@ -43,13 +43,13 @@ pub(in crate::mixed) async fn write(
         let begun = Instant::now();
         let request =
             |node: &ServiceClient| if_match(node, Method::PUT, &path, &entry["etag"]).json(&entry);
-        let answer = back_end.ask(request).await;
+        let answer = back_end.send_request(request).await;
         let written = answer.map(|answer| count(&answer.body));
         journal.note(EntryCall::Write { etag }, begun, written);
     }
 }
 
-/// What an entry's status reason says; it begins without one.
+/// The count in an entry's status reason; a new entry has none.
 pub(in crate::mixed) fn count(entry: &Value) -> u64 {
     let reason = entry["statusReason"].as_str().unwrap_or_default();
     reason.parse().unwrap_or_default()

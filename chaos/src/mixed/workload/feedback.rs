@@ -12,7 +12,7 @@ use crate::mixed::journal::Outcome;
 use crate::mixed::stage::{Stage, Turns};
 
 const PATH: &str = "/messages/serviceBound/feedback";
-/// How often a batch is completed at most: whoever is down is not asked forever.
+/// The most attempts to complete a batch, so that a dead node is not asked forever.
 const TRIES: usize = 20;
 
 /// A batch that was received.
@@ -23,7 +23,7 @@ pub(in crate::mixed) struct Batch {
     pub(in crate::mixed) completed: bool,
 }
 
-/// What became of one message.
+/// The outcome of one message.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::mixed) struct Record {
     pub(in crate::mixed) device: String,
@@ -65,7 +65,7 @@ pub(in crate::mixed) async fn read(
 ) {
     while turns.next_until(Stage::Rest).await {
         let received = back_end
-            .ask(|node| node.authorized(Method::GET, PATH))
+            .send_request(|node| node.authorized(Method::GET, PATH))
             .await;
         let Outcome::Acked(answer) = received else {
             continue;
@@ -91,7 +91,7 @@ async fn complete(back_end: &mut BackEnd, lock: &str, turns: &mut Turns) -> bool
     let path = format!("{PATH}/{lock}");
     for _ in 0..TRIES {
         let answer = back_end
-            .ask(|node| node.authorized(Method::DELETE, &path))
+            .send_request(|node| node.authorized(Method::DELETE, &path))
             .await;
         match answer {
             Outcome::Acked(_) => return true,

@@ -22,7 +22,7 @@ pub(in crate::mixed) async fn send(ledger: Arc<Ledger>, mut back_end: BackEnd, m
             request.header("iothub-ack", "full")
         };
         let begun = Instant::now();
-        let answer = back_end.ask(request).await;
+        let answer = back_end.send_request(request).await;
         let place = answer.map(|answer| answer.body["sequenceNumber"].as_u64().unwrap_or_default());
         ledger.messages.note(id, begun, place);
     }

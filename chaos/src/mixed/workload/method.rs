@@ -25,7 +25,7 @@ pub(in crate::mixed) async fn call(ledger: Arc<Ledger>, mut back_end: BackEnd, m
         });
         let begun = Instant::now();
         let answer = back_end
-            .ask(|node| node.authorized(Method::POST, &path).json(&body))
+            .send_request(|node| node.authorized(Method::POST, &path).json(&body))
             .await;
         let said = answer.map(|answer| answer.body["payload"].clone());
         ledger.methods.note(id, begun, said);

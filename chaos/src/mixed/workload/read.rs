@@ -13,7 +13,7 @@ pub(in crate::mixed) async fn read(ledger: Arc<Ledger>, mut back_end: BackEnd, m
     while turns.next().await {
         let begun = Instant::now();
         let answer = back_end
-            .ask(|node| node.authorized(Method::GET, &path))
+            .send_request(|node| node.authorized(Method::GET, &path))
             .await;
         let seen = answer.map(|answer| answer.seen());
         ledger.reads.note((), begun, seen);

@@ -25,7 +25,7 @@ pub(in crate::mixed) async fn write(
     let mut number = 0;
     while turns.next().await {
         let read = back_end
-            .ask(|node| node.authorized(Method::GET, &path))
+            .send_request(|node| node.authorized(Method::GET, &path))
             .await;
         let Outcome::Acked(twin) = read else {
             continue;
@@ -48,7 +48,7 @@ pub(in crate::mixed) async fn write(
             let request = node.authorized(Method::PATCH, &path);
             request.header("If-Match", tag).json(&patch)
         };
-        let answer = back_end.ask(request).await;
+        let answer = back_end.send_request(request).await;
         let seen = answer.map(|answer| answer.seen());
         ledger.swaps[writer].note(swap, begun, seen);
     }

@@ -1,4 +1,4 @@
-//! What damage to a node's data has in common.
+//! Steps shared by the faults that damage a node's data.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! What disks that take no more writes have in common.
+//! Steps shared by the faults in which a disk takes no more writes.
 
 use std::io;
 use std::time::Duration;

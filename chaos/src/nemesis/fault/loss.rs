@@ -3,7 +3,7 @@ use tokio::time::Instant;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// Of a hundred packets that are sent to the node.
+/// Percent of the packets to the node that are lost.
 const LOST: u32 = 10;
 
 /// Some of what is sent to one node is lost on its way, by other nodes and by clients.

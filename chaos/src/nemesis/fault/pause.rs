@@ -31,7 +31,7 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     })
 }
 
-/// What the kernel says that a process does; `T` when it was stopped.
+/// The state of a process according to the kernel; `T` when it was stopped.
 fn state(process: Pid) -> Option<char> {
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.as_raw_pid())).ok()?;
     // The name, in parentheses, may hold anything.

@@ -8,7 +8,7 @@ use crate::nemesis::scene::Scene;
 use crate::nemesis::shell::run;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// How often a node is started on the copy: whoever keeps it up does not give up at once.
+/// How often a node is started on the copy, as a service manager would retry.
 const STARTS: usize = 3;
 
 /// A node is killed and its data is copied; it runs for a while, is killed again, and then starts on the

@@ -1,4 +1,4 @@
-//! What partitions have in common.
+//! Steps shared by the faults that partition the network.
 
 use tokio::time::Instant;
 

@@ -12,7 +12,7 @@ use crate::nemesis::chance::Chance;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// What a disk writes at once.
+/// Bytes that a disk writes atomically.
 const PAGE: usize = 4096;
 /// Bytes of a write that was under way.
 const UNFINISHED: usize = 3 * PAGE;

@@ -1,4 +1,4 @@
-//! What a wrong clock must not touch: events that are stored, messages that wait, and the dates of what comes.
+//! Checks that a wrong clock touches neither stored events, nor waiting messages, nor the dates of new events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const DATED_WITHIN: Duration = Duration::from_secs(2);
 /// Counts the messages that replicas gave up.
 const DEAD_LETTERS: &str = "roost_partition_messages_dead_lettered_total";
 
-/// What the hub held before a clock went wrong, as the other nodes tell it.
+/// The hub's contents before a clock went wrong, as the other nodes tell them.
 #[derive(Debug)]
 pub(super) struct Stored {
     /// The place of the node with that clock.
@@ -51,7 +51,7 @@ impl Stored {
     /// Holds all of it against what the hub has now, and what it stores from now on against the machine's time.
     ///
     /// # Errors
-    /// What is gone, or dated wrongly.
+    /// Lists the data that is gone, or dated wrongly.
     pub(super) async fn is_untouched(&self, scene: &Scene) -> anyhow::Result<()> {
         let witness = scene.witness(&[self.place])?;
         for (partition, end) in &self.ends {

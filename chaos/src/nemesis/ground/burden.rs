@@ -1,7 +1,7 @@
 use super::network::Network;
 use super::wire::Wire;
 
-/// What befalls everything that a node sends.
+/// An impairment of all packets that a node sends.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::nemesis) enum Burden {
     /// It comes 60 ms later, 20 ms more or less.
@@ -52,7 +52,7 @@ impl<'a> Burdened<'a> {
         Ok(Self { network, place, by })
     }
 
-    /// Who does it.
+    /// The mechanism that impairs the packets.
     pub(in crate::nemesis) fn by(&self) -> &'static str {
         match self.by {
             By::Kernel => "the kernel",

@@ -54,7 +54,7 @@ impl Disks {
     pub(in crate::nemesis) fn fill(&self, place: u64) -> anyhow::Result<()> {
         let folder = text(&self.folder(place));
         let filler = text(&self.folder(place).join(FILLER));
-        // What falls free meanwhile is taken as well.
+        // Space that is freed meanwhile is taken as well.
         for _ in 0..2 {
             let free = run(&["df", "--output=avail", "-B1", &folder])?;
             let free: u64 = free.lines().last().context("df")?.trim().parse()?;
@@ -100,7 +100,7 @@ impl Disks {
         Ok(Frozen(folder))
     }
 
-    /// What has the kernel find an error in the file system of a place when somebody writes to it; every write
+    /// The file that, when written to, has the kernel find an error in the file system of a place; every write
     /// and every fsync fails from then on.
     ///
     /// # Errors
@@ -134,7 +134,7 @@ impl Disks {
         Ok(())
     }
 
-    /// What is mounted there.
+    /// The device that is mounted there.
     fn device(&self, place: u64) -> anyhow::Result<String> {
         let folder = text(&self.folder(place));
         let device = run(&["findmnt", "-n", "-o", "SOURCE", &folder])?;

@@ -110,7 +110,7 @@ impl Network {
         Ok(())
     }
 
-    /// What a node sends goes through a queue of this kind from now on, if the kernel has it.
+    /// Sends a node's packets through a queueing discipline of this kind from now on, if the kernel has it.
     pub(super) fn shape(&self, place: u64, queue: &[&str]) -> anyhow::Result<()> {
         let space = self.space(place);
         let mut words = vec!["tc", "-n", &space, "qdisc", "add", "dev", PORT, "root"];
@@ -119,7 +119,7 @@ impl Network {
         Ok(())
     }
 
-    /// What the queue of a place says of itself.
+    /// The statistics of a place's queueing discipline.
     pub(super) fn queue(&self, place: u64) -> anyhow::Result<String> {
         let space = self.space(place);
         run(&["tc", "-n", &space, "-s", "qdisc", "show", "dev", PORT])
@@ -131,7 +131,7 @@ impl Network {
         let _ = run(&["tc", "-n", &space, "qdisc", "del", "dev", PORT, "root"]);
     }
 
-    /// What a node sends goes through a program from now on, which does to it what `words` say.
+    /// Sends a node's packets through a program from now on, which treats them as `words` say.
     pub(super) fn wire(&self, place: u64, words: &[&str]) -> anyhow::Result<Wire> {
         Wire::lay(&self.bridge(), &self.outer(place), words)
     }

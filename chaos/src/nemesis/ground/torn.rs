@@ -6,7 +6,7 @@ use super::network::Network;
 #[derive(Debug)]
 pub(in crate::nemesis) struct Torn<'a> {
     network: &'a Network,
-    /// Those who lose what is sent to them.
+    /// The places whose incoming packets are dropped.
     places: BTreeSet<u64>,
 }
 

@@ -1,15 +1,15 @@
-//! What this machine permits, by trying it apart from what a run lays. Where it permits something, a run that
-//! cannot lay it has failed; otherwise whoever breaks the laying would have every fault skipped, and nobody told.
+//! Probes what this machine permits, apart from a run's own set-up. Where it permits something, a run that
+//! cannot set it up has failed; otherwise a bug in the set-up would silently skip every fault.
 
 use crate::nemesis::shell::run;
 
 /// Whether there can be network namespaces that are joined and filtered.
 ///
 /// # Errors
-/// What cannot be done.
+/// Names the step that is not permitted.
 pub(super) fn networks(tag: u8) -> anyhow::Result<()> {
     let name = format!("roost-trial-{tag}");
-    // Of a run that was killed during its trial; mostly there is none.
+    // Left by a run that was killed during its trial; mostly there is none.
     let _ = run(&["ip", "netns", "del", &name]);
     run(&["ip", "netns", "add", &name])?;
     let inside = ["ip", "netns", "exec", &name];
@@ -27,7 +27,7 @@ pub(super) fn networks(tag: u8) -> anyhow::Result<()> {
 /// Whether there can be file systems in files.
 ///
 /// # Errors
-/// What cannot be done.
+/// Names the step that is not permitted.
 pub(super) fn disks() -> anyhow::Result<()> {
     for words in [
         &["mkfs.ext4", "-V"][..],

@@ -8,10 +8,10 @@ use crate::nemesis::Fault;
 use crate::nemesis::strike::{Hold, Strike};
 
 const WIDTH: f64 = 1200.0;
-/// Of each of the two curves.
+/// The height of each of the two curves.
 const HEIGHT: f64 = 160.0;
 const LEFT: f64 = 60.0;
-/// Of the row of a fault.
+/// The height of a fault's row.
 const ROW: f64 = 14.0;
 const COLORS: [&str; 6] = [
     "#c0392b", "#8e44ad", "#d35400", "#16a085", "#2c3e50", "#b7950b",
@@ -20,9 +20,9 @@ const COLORS: [&str; 6] = [
 /// Throughput, failures and faults by second.
 #[derive(Debug)]
 pub(super) struct Timeline {
-    /// What was acknowledged in each second.
+    /// Acknowledgements in each second.
     acked: Vec<u32>,
-    /// What was refused, or ended without an answer, or broke.
+    /// Refusals, attempts without an answer, and broken connections.
     failed: Vec<u32>,
     bars: Vec<Bar>,
 }

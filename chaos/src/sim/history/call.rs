@@ -1,10 +1,12 @@
-//! What clients of a simulated hub ask for, and what they can hear.
+//! The calls of a simulated hub's clients, and their outcomes.
 
 use std::fmt;
 
 use roost_actors::HubError;
 use roost_edge::Refusal;
-use roost_model::{ConnectionEpoch, ErrorCode, FeedbackStatus, Level, PartitionId, Timestamp};
+use roost_model::{
+    ConnectionEpoch, ErrorCode, FeedbackStatus, Level, PartitionId, Timestamp, UnitId,
+};
 
 /// Something that a client asks for. Texts are of the workload's own making.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,6 +69,14 @@ pub enum Call {
     Serve { level: Level },
     /// An operator wants the cluster to use what the newest release has.
     FinishUpgrade,
+    /// An operator creates the second hub.
+    CreateHub,
+    /// An operator deletes a hub.
+    DeleteHub { hub: UnitId },
+    /// A device connects with the key that its namesake has in another hub.
+    AttachWithForeignKey { device: String, key_of: UnitId },
+    /// A back end finds a device connected that connects to other hubs only.
+    SeeForeignSession { device: String },
 }
 
 /// Whether a device may connect.
@@ -89,7 +99,7 @@ pub enum Register {
     Identity,
 }
 
-/// What a client heard.
+/// The outcome of a call, as its client sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// It was done.
@@ -100,7 +110,7 @@ pub enum Outcome {
     Unknown,
 }
 
-/// What was answered.
+/// The result of a successful call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
     /// Nothing more than that.
@@ -109,11 +119,11 @@ pub enum Value {
     Session(ConnectionEpoch),
     /// A register's value, and what its entity tag counts.
     Versioned { version: u64, value: Option<u64> },
-    /// What a device answered.
+    /// A device's answer to a method.
     Answer(u64),
     /// A message, or that there is none.
     Message(Option<u64>),
-    /// What became of messages.
+    /// Feedback about messages.
     Feedback(Vec<End>),
 }
 
@@ -128,7 +138,7 @@ pub struct End {
 // === impl Outcome ===
 
 impl Outcome {
-    /// Of an answer or a failure.
+    /// The outcome that a result stands for.
     pub fn of<E: Into<Outcome>>(answer: Result<Value, E>) -> Outcome {
         answer.map_or_else(Into::into, Outcome::Done)
     }
@@ -240,6 +250,12 @@ impl fmt::Display for Call {
             }
             Call::Serve { level } => write!(f, "serve, up to level {level}"),
             Call::FinishUpgrade => f.write_str("finish the upgrade"),
+            Call::CreateHub => f.write_str("create the second hub"),
+            Call::DeleteHub { hub } => write!(f, "delete hub {hub}"),
+            Call::AttachWithForeignKey { device, key_of } => {
+                write!(f, "attach {device} with its key of hub {key_of}")
+            }
+            Call::SeeForeignSession { device } => write!(f, "see a session of {device}"),
         }
     }
 }

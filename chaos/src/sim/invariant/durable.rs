@@ -21,7 +21,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
         };
         sent.insert(*number);
         let is_there = stored.contains_key(number) || audit.may_come_old(operation);
-        if operation.value().is_some() && !is_there {
+        if operation.value().is_some() && !is_there && !audit.is_deleted {
             breaches.push(format!("event {number} of {device} is not stored"));
         }
     }

@@ -1,4 +1,4 @@
-//! Who sends a message is told what became of it, and told the same again only until he has said that he
+//! The sender of a message is told what became of it, and told the same again only until it has said that it
 //! has read it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +44,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
     breaches
 }
 
-/// Every end that somebody was told, and when he asked.
+/// Every feedback record that was received, with the operation that received it.
 fn told(operations: &[Operation]) -> impl Iterator<Item = (&Operation, End)> {
     operations.iter().flat_map(|operation| {
         let ends = match operation.value() {
@@ -61,13 +61,13 @@ pub(super) fn untold(
     operations: &[Operation],
     audit: &Audit,
 ) -> impl Iterator<Item = u64> {
-    // What was dated ahead is told when the time has come there, and what is behind it as well.
+    // Feedback that was dated ahead is held back until that time, and so is all feedback behind it.
     let is_held_up = facts.doubts.touch(0, u64::MAX);
     let told: BTreeSet<u64> = told(operations).map(|(_, end)| end.message).collect();
     facts.sent.iter().filter_map(move |(message, sent)| {
         let ended =
             sent.value().is_some() && !audit.waiting.contains(message) && !facts.may_be_gone(sent);
-        (ended && !is_held_up && !told.contains(message)).then_some(*message)
+        (ended && !audit.is_deleted && !is_held_up && !told.contains(message)).then_some(*message)
     })
 }
 
@@ -93,7 +93,7 @@ mod tests {
         story
     }
 
-    fn tell(story: &Story, status: FeedbackStatus, at: u64) {
+    fn receive_feedback(story: &Story, status: FeedbackStatus, at: u64) {
         let end = End {
             message: 1,
             status,
@@ -107,24 +107,24 @@ mod tests {
     fn the_sender_of_a_message_is_told_the_same_until_he_has_read_it() {
         let story = completed();
         assert_eq!(story.breaches(check), 1, "he was not told");
-        tell(&story, FeedbackStatus::Success, 1);
-        tell(&story, FeedbackStatus::Success, 1);
+        receive_feedback(&story, FeedbackStatus::Success, 1);
+        receive_feedback(&story, FeedbackStatus::Success, 1);
         assert_eq!(story.breaches(check), 0);
         let messages = vec![1];
         story.done(Call::CompleteFeedback { messages });
         assert_eq!(story.breaches(check), 0);
-        tell(&story, FeedbackStatus::Success, 1);
+        receive_feedback(&story, FeedbackStatus::Success, 1);
         assert_eq!(story.breaches(check), 1);
     }
 
     #[test]
     fn a_message_has_one_end_and_one_that_it_can_have() {
         let story = completed();
-        tell(&story, FeedbackStatus::Success, 1);
-        tell(&story, FeedbackStatus::Success, 2);
+        receive_feedback(&story, FeedbackStatus::Success, 1);
+        receive_feedback(&story, FeedbackStatus::Success, 2);
         assert_eq!(story.breaches(check), 1, "it was completed twice");
         let story = completed();
-        tell(&story, FeedbackStatus::Expired, 1);
+        receive_feedback(&story, FeedbackStatus::Expired, 1);
         assert_eq!(story.breaches(check), 1, "it does not expire");
     }
 }

@@ -1,4 +1,4 @@
-//! What was decided in one term is never written in another one.
+//! A command that was decided in one term is never written in another one.
 
 use crate::sim::audit::Audit;
 use crate::sim::history::{Call, Operation};

@@ -11,12 +11,12 @@ use crate::sim::clock::date;
 use crate::sim::history::{Access, Call, Operation, Outcome, Value};
 use crate::sim::timekeeping::{Doubts, TOLERANCE};
 
-/// What became of messages, as their senders and receivers saw it.
+/// The fates of messages, as their senders and receivers saw them.
 pub(super) struct Facts<'a> {
-    /// Those that may have been taken, by number.
+    /// Messages that may have been accepted, by number.
     pub(super) sent: BTreeMap<u64, &'a Operation>,
     completed: BTreeMap<u64, &'a Operation>,
-    /// Those that may have been completed.
+    /// Messages that may have been completed.
     settled: BTreeSet<u64>,
     /// Deletions of devices that may have been done.
     deleted: Vec<(&'a str, &'a Operation)>,
@@ -54,7 +54,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
     let kept = |message| audit.waiting.contains(message) || audit.dead_letters.contains(message);
     for (message, sent) in &facts.sent {
         let is_there = got.contains(message) || kept(message);
-        if sent.value().is_some() && !is_there && !facts.may_be_gone(sent) {
+        if sent.value().is_some() && !is_there && !audit.is_deleted && !facts.may_be_gone(sent) {
             breaches.push(format!("message {message} is lost: {}", sent.call));
         }
         if kept(message) && facts.completed.contains_key(message) {

@@ -5,7 +5,7 @@
 //! unknown outcome took effect where somebody saw its value:
 //!
 //! * a version has one value, and it is what some write wrote;
-//! * who was answered before another one asked saw no later version than that one, and an earlier
+//! * a call that was answered before another one began saw no later version than that one, and an earlier
 //!   one if the other wrote;
 //! * a write with a condition stands right behind the version that it expected;
 //! * a write is refused for its condition only if another version could be there;
@@ -18,7 +18,7 @@ use roost_model::ErrorCode;
 use crate::sim::audit::Audit;
 use crate::sim::history::{Call, Operation, Outcome, Register, Value};
 
-/// What was asked of one register.
+/// The operations on one register.
 struct Operations<'a> {
     operations: Vec<&'a Operation>,
     /// The version of every value that somebody saw.

@@ -2,21 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use roost_model::NodeId;
+use roost_model::{NodeId, UnitId};
 use roost_partition::invariant;
 
-use crate::sim::world::{NODES, PARTITIONS, World};
+use crate::sim::world::{NODES, World};
 
-/// Compares the replicas of all running nodes, as far as they have applied the same. With
+/// Compares a hub's replicas on all running nodes, as far as they have applied the same. With
 /// `thorough` every row of each is looked at as well.
-pub(in crate::sim) fn check(world: &World, thorough: bool) -> Vec<String> {
+pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<String> {
     let mut breaches = Vec::new();
     let mut known: BTreeMap<_, (NodeId, u64)> = BTreeMap::new();
     for node in world.nodes.values() {
-        let Some(services) = node.services() else {
-            continue;
-        };
-        for handle in services.system.cluster().partitions() {
+        for handle in node.replicas(hub) {
             let (reader, partition) = (handle.reader(), handle.id());
             let place = (partition, reader.position());
             match reader.fingerprint() {
@@ -50,11 +47,11 @@ pub(in crate::sim) fn check(world: &World, thorough: bool) -> Vec<String> {
 
 /// Whether every partition has as many replicas as it should have, all of one have applied the same,
 /// and there are none where none should be.
-pub(in crate::sim) fn are_level(world: &World) -> bool {
+pub(in crate::sim) fn are_level(world: &World, hub: UnitId, partitions: u16) -> bool {
     let mut places = BTreeMap::new();
     let mut replicas = 0;
-    for services in world.nodes.values().filter_map(|node| node.services()) {
-        for handle in services.system.cluster().partitions() {
+    for node in world.nodes.values() {
+        for handle in node.replicas(hub) {
             replicas += 1;
             let place = handle.reader().position();
             if *places.entry(handle.id()).or_insert(place) != place {
@@ -63,5 +60,5 @@ pub(in crate::sim) fn are_level(world: &World) -> bool {
         }
     }
     let wanted = world.nodes.len().min(NODES as usize);
-    replicas == wanted * usize::from(PARTITIONS)
+    replicas == wanted * usize::from(partitions)
 }

@@ -7,7 +7,7 @@ use crate::sim::audit::{Audit, StoredEvent};
 use crate::sim::clock::{WorldTime, date};
 use crate::sim::history::{Call, History, Open, Operation, Outcome, Value};
 
-/// What happens in a test, told in order.
+/// A history that a test writes step by step.
 pub(super) struct Story(History);
 
 impl Story {
@@ -15,12 +15,12 @@ impl Story {
         Story(History::new(WorldTime::default(), false))
     }
 
-    /// Somebody asks for something.
+    /// Begins a call.
     pub(super) fn begin(&self, call: Call) -> Open {
         self.0.begin(NodeId(1), call)
     }
 
-    /// Somebody asks for something, and hears that it was done.
+    /// Records a call that succeeds.
     pub(super) fn done(&self, call: Call) {
         self.begin(call).end(Outcome::Done(Value::Nothing));
     }

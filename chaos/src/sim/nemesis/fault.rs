@@ -29,7 +29,7 @@ pub(in crate::sim) enum Fault {
     Isolate { node: NodeId },
     /// Nothing gets from one node to another; the other direction works.
     OneWay { from: NodeId, to: NodeId },
-    /// What one node sends to another takes up to `longest` milliseconds.
+    /// Bytes from one node to another take up to `longest` milliseconds.
     SlowPath {
         from: NodeId,
         to: NodeId,
@@ -37,7 +37,7 @@ pub(in crate::sim) enum Fault {
     },
     /// The connections break that one node has made to another.
     BreakLink { from: NodeId, to: NodeId },
-    /// What a node writes and flushes takes up to `longest` milliseconds.
+    /// A node's writes and flushes take up to `longest` milliseconds.
     SlowDisk { node: NodeId, longest: u64 },
     /// A node's next write to one of its databases fails.
     FailDisk { node: NodeId, database: Database },
@@ -96,7 +96,7 @@ impl Fault {
                     false => Ok(()),
                 })?;
             }
-            // What comes of it is not taken back.
+            // The effects of these faults are not undone.
             Fault::Restart { .. }
             | Fault::Join
             | Fault::Leave { .. }

@@ -16,7 +16,7 @@ use super::Paths;
 /// Bytes under way in one direction before the writer waits, like a socket's buffers.
 const CAPACITY: usize = 64 * 1024;
 
-/// A connection. End 0 belongs to who dialed, end 1 to who accepted.
+/// A connection. End 0 belongs to the dialer, end 1 to the acceptor.
 pub(super) struct Wire {
     nodes: [NodeId; 2],
     /// By the end that sends.
@@ -32,9 +32,9 @@ pub(super) struct End {
 #[derive(Default)]
 struct Direction {
     /// Since the network looked last.
-    written: VecDeque<Parcel>,
+    written: VecDeque<Segment>,
     /// With the time at which they are due, ascending.
-    flying: VecDeque<(u64, Parcel)>,
+    flying: VecDeque<(u64, Segment)>,
     arrived: VecDeque<Bytes>,
     /// Bytes in all three.
     under_way: usize,
@@ -47,7 +47,7 @@ struct Direction {
     writer: Option<Waker>,
 }
 
-enum Parcel {
+enum Segment {
     Bytes(Bytes),
     /// No more bytes will come.
     End,
@@ -100,10 +100,10 @@ impl Wire {
     pub(super) fn deliver(&self, now: u64, paths: &mut Paths) {
         for (side, direction) in self.directions.lock().iter_mut().enumerate() {
             let (from, to) = (self.nodes[side], self.nodes[1 - side]);
-            while let Some(parcel) = direction.written.pop_front() {
+            while let Some(segment) = direction.written.pop_front() {
                 let due = now + paths.delay(from, to);
                 let last = direction.flying.back().map_or(0, |(due, _)| *due);
-                direction.flying.push_back((due.max(last), parcel));
+                direction.flying.push_back((due.max(last), segment));
             }
             if !direction.silent && !paths.are_blocked(from, to) {
                 direction.land(now);
@@ -120,8 +120,8 @@ impl Direction {
         while self.flying.front().is_some_and(|(due, _)| *due <= now) {
             landed = true;
             match self.flying.pop_front() {
-                Some((_, Parcel::Bytes(bytes))) => self.arrived.push_back(bytes),
-                Some((_, Parcel::End)) => self.ended = true,
+                Some((_, Segment::Bytes(bytes))) => self.arrived.push_back(bytes),
+                Some((_, Segment::End)) => self.ended = true,
                 None => {}
             }
         }
@@ -169,8 +169,8 @@ impl Direction {
             return Poll::Pending;
         }
         let count = bytes.len().min(room);
-        let parcel = Parcel::Bytes(Bytes::copy_from_slice(&bytes[..count]));
-        self.written.push_back(parcel);
+        let segment = Segment::Bytes(Bytes::copy_from_slice(&bytes[..count]));
+        self.written.push_back(segment);
         self.under_way += count;
         Poll::Ready(Ok(count))
     }
@@ -204,7 +204,7 @@ impl AsyncWrite for End {
     fn poll_shutdown(self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.wire.directions.lock()[self.side]
             .written
-            .push_back(Parcel::End);
+            .push_back(Segment::End);
         Poll::Ready(Ok(()))
     }
 }
@@ -212,7 +212,7 @@ impl AsyncWrite for End {
 impl Drop for End {
     fn drop(&mut self) {
         let mut directions = self.wire.directions.lock();
-        directions[self.side].written.push_back(Parcel::End);
+        directions[self.side].written.push_back(Segment::End);
         let incoming = &mut directions[1 - self.side];
         incoming.unread = true;
         incoming.reader = None;

@@ -7,7 +7,7 @@ use crate::sim::plan;
 
 /// Until leaders are where they belong.
 const SETTLED: u64 = 10_000;
-/// Of an fsync, in milliseconds: votes take their time, and elections overlap that need not.
+/// The longest fsync, in milliseconds: votes take their time, and elections overlap that need not.
 const LONGEST_SYNC: u64 = 100;
 /// The same, for a node that takes seconds to stop.
 const SLOW_STOP: u64 = 1_000;
@@ -59,7 +59,7 @@ fn who_is_handed_a_leadership_by_a_node_that_stops_keeps_it() {
     });
 }
 
-/// Who leads a partition, and in which term, as these nodes have it.
+/// A partition's leader and term, as these nodes have it.
 pub(super) fn leader_among(
     world: &World,
     nodes: &[NodeId],
@@ -67,7 +67,7 @@ pub(super) fn leader_among(
 ) -> Option<(NodeId, u64)> {
     nodes.iter().find_map(|node| {
         let services = world.nodes[node].services()?;
-        let handle = services.system.cluster().partition(partition)?;
+        let handle = services.system.unit().partition(partition)?;
         match *handle.role().borrow() {
             Role::Leader { term } => Some((*node, term)),
             Role::Follower { .. } => None,
@@ -114,7 +114,7 @@ fn voters_whose_leader_died_do_not_depose_the_next_one() {
 
 /// Entries that a log has at least.
 const LONG_LOG: usize = 1_000;
-/// Of what nodes send each other, in milliseconds.
+/// The longest delay between nodes, in milliseconds.
 const LONGEST_WAY: u64 = 40;
 
 /// Worlds whose nodes keep their logs as usual.
@@ -130,7 +130,7 @@ pub(super) fn lengthen(world: &mut World, partition: PartitionId, entries: usize
     let nodes: Vec<NodeId> = world.nodes.keys().copied().collect();
     let (leader, term) = leader_among(world, &nodes, partition).unwrap();
     let services = world.nodes[&leader].services().unwrap();
-    let handle = services.system.cluster().partition(partition).unwrap();
+    let handle = services.system.unit().partition(partition).unwrap();
     let written = done(&world.nodes[&leader], async move {
         for _ in 0..entries {
             let nobody = Command::Detach(Detach {

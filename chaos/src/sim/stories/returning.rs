@@ -5,17 +5,17 @@ use super::*;
 
 /// It gives a replica away when there are four nodes: it has the highest number.
 const FOUNDER: NodeId = NodeId(9);
-/// What it gives away.
+/// The partition whose replica it gives away.
 const PARTITION: PartitionId = PartitionId(0);
 /// Written while it is alone, and more than a leader sends at once.
 const ALONE: usize = 1_000;
-/// Of an fsync, in milliseconds: so that its log grows slowly.
+/// The longest fsync, in milliseconds: so that its log grows slowly.
 const LONGEST_SYNC: u64 = 100;
 
 /// Up to where a node has applied the partition's log.
 fn applied(world: &World, node: NodeId) -> Option<u64> {
     let services = world.nodes.get(&node)?.services()?;
-    let replica = services.system.cluster().partition(PARTITION)?;
+    let replica = services.system.unit().partition(PARTITION)?;
     Some(replica.reader().position()?.index)
 }
 

@@ -1,4 +1,4 @@
-//! What is said of the whole hub, and who has heard of it.
+//! Changes of a hub's settings reach every node.
 
 use super::*;
 

@@ -14,7 +14,7 @@ use crate::sim::history::{Call, Outcome, Value};
 const LONGEST_SESSION: u64 = 4_000;
 
 /// Connects any device and has it take what it is given.
-pub(super) async fn take(mut client: Client) {
+pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_any();
         if let Some(session) = attach_somehow(&mut client, &device).await {
@@ -31,7 +31,7 @@ pub(super) async fn take(mut client: Client) {
                 let stopped = client.stopped();
                 // A device that is cut off in the middle of it leaves what it holds to the next.
                 tokio::select! {
-                    () = take_in(&mut client, &device, &session) => {}
+                    () = handle_deliveries(&mut client, &device, &session) => {}
                     () = tokio::time::sleep(length) => {}
                     () = stopped => {}
                 }
@@ -42,7 +42,7 @@ pub(super) async fn take(mut client: Client) {
     }
 }
 
-async fn take_in(client: &mut Client, device: &Device, session: &Session) {
+async fn handle_deliveries(client: &mut Client, device: &Device, session: &Session) {
     let name = || device.name.clone();
     let epoch = session.epoch();
     loop {

@@ -1,4 +1,4 @@
-//! One who decided something a term ago and was slow since, as an actor may be that its machine left no
+//! A client that decided something a term ago and was slow since, as an actor may be that its machine left no
 //! time: it proposes that only now.
 
 use roost_cluster::{PartitionHandle, Role};
@@ -32,12 +32,15 @@ pub(super) async fn run(mut client: Client) {
 
 /// A partition that this node leads, if the one that is looked at is, and the term.
 fn led(client: &mut Client) -> Option<(PartitionHandle, u64)> {
-    let cluster = client.services.system.cluster().clone();
     let partitions = client.services.system.hub().partition_count();
     let number = client
         .random
         .between(0, u64::from(partitions.saturating_sub(1)));
-    let partition = cluster.partition(PartitionId(number as u16))?;
+    let partition = client
+        .services
+        .system
+        .unit()
+        .partition(PartitionId(number as u16))?;
     let role = *partition.role().borrow();
     match role {
         Role::Leader { term } if term > 0 => Some((partition, term)),

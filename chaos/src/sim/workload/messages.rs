@@ -9,7 +9,6 @@ use roost_model::{Acknowledge, Event, Settlement, SystemProperty};
 
 use super::{Client, Device, FAR_FUTURE};
 use crate::sim::history::{Call, End, Outcome, Value};
-use crate::sim::world::HUB;
 
 /// How long a message waits that expires, in milliseconds.
 const SHORTEST_LIFE: u64 = 100;
@@ -46,17 +45,17 @@ pub(super) async fn send(mut client: Client) {
 }
 
 /// Reads what became of messages, until the clients are to end, or to the end of the process.
-pub(super) async fn hear(mut client: Client, to_the_end: bool) {
+pub(super) async fn read_feedback(mut client: Client, to_the_end: bool) {
     while to_the_end || !client.is_stopping() {
-        hear_once(&mut client).await;
+        read_feedback_once(&mut client).await;
         client.idle(600).await;
     }
 }
 
-async fn hear_once(client: &mut Client) {
+async fn read_feedback_once(client: &mut Client) {
     let hub = client.services.system.hub();
     let open = client.begin(Call::ReceiveFeedback);
-    // What is lost on its way comes again.
+    // Feedback that is lost on its way comes again.
     let Ok(feedback) = hub.receive_feedback().await else {
         return open.end(Outcome::Unknown);
     };
@@ -125,13 +124,13 @@ pub(super) async fn fetch(mut client: Client) {
 fn request<W>(device: &Device, what: W) -> QueueRequest<W> {
     QueueRequest {
         identity: device.identity.clone(),
-        host: HUB.to_owned(),
+        host: device.host.to_owned(),
         credential: Credential::Sas(device.token(FAR_FUTURE)),
         what,
     }
 }
 
-/// What a message says. Only this workload sends any, and it sends numbers.
+/// The number in a message's body. Only this workload sends messages.
 pub(in crate::sim) fn number(message: &Event) -> u64 {
     std::str::from_utf8(&message.body)
         .ok()

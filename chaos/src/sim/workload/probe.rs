@@ -18,7 +18,7 @@ pub(in crate::sim) struct Probes {
     shared: Arc<Shared>,
     /// The processes that were asked: a node that fails late is asked again.
     begun: BTreeMap<NodeId, Incarnation>,
-    /// What each node has still to show.
+    /// The step that each unfinished node is at.
     missing: Arc<Mutex<BTreeMap<NodeId, String>>>,
 }
 
@@ -39,7 +39,8 @@ impl Probes {
         let there = |node: &NodeId| world.nodes.contains_key(node);
         self.missing.lock().retain(|node, _| there(node));
         for node in world.nodes.values() {
-            let services = node.services();
+            let services = node.services_of(self.shared.hub);
+            let services = services.as_ref();
             let incarnation = services.map(|services| services.system.cluster().incarnation());
             if incarnation.is_some() && self.begun.get(&node.id()).copied() == incarnation {
                 continue;
@@ -49,23 +50,23 @@ impl Probes {
             if let (Some(services), Some(incarnation)) = (services, incarnation) {
                 self.begun.insert(node.id(), incarnation);
                 let client = Client::new(services.clone(), Arc::clone(&self.shared));
-                node.spawn(show(client, Arc::clone(&self.missing)));
+                node.spawn(probe_devices(client, Arc::clone(&self.missing)));
             }
         }
         self.missing.lock().is_empty()
     }
 
-    /// What was not shown.
-    pub(in crate::sim) fn missing(&self) -> String {
+    /// The unfinished steps, in words.
+    pub(in crate::sim) fn missing(&self) -> Vec<String> {
         let missing = self.missing.lock();
         let texts = missing
             .iter()
             .map(|(node, what)| format!("node {node} still has {what}"));
-        texts.collect::<Vec<_>>().join(", ")
+        texts.collect()
     }
 }
 
-async fn show(mut client: Client, missing: Arc<Mutex<BTreeMap<NodeId, String>>>) {
+async fn probe_devices(mut client: Client, missing: Arc<Mutex<BTreeMap<NodeId, String>>>) {
     let node = client.node();
     let devices = client.shared.devices.lock()[..DEVICES as usize].to_vec();
     for device in &devices {
@@ -76,12 +77,18 @@ async fn show(mut client: Client, missing: Arc<Mutex<BTreeMap<NodeId, String>>>)
                 .await
                 .is_none()
             {
+                if client.is_stopping() {
+                    return;
+                }
                 client.idle(20).await;
             }
         }
         let what = format!("to store an event of {}", device.name);
         missing.lock().insert(node, what);
         while !send(&client, device).await {
+            if client.is_stopping() {
+                return;
+            }
             client.idle(20).await;
         }
     }

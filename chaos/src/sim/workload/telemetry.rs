@@ -7,9 +7,8 @@ use roost_edge::{ConnectRequest, Credential, Departure, Protocol, Session};
 use roost_model::{Event, Identity, Timestamp};
 use tokio::task::JoinSet;
 
-use super::{Client, Device};
+use super::{Client, Device, host_of};
 use crate::sim::history::{Call, Outcome, Value};
-use crate::sim::world::HUB;
 
 /// Events that a session may send at most.
 const LONGEST_SESSION: u64 = 60;
@@ -19,7 +18,7 @@ const SHORTEST_TOKEN: u64 = 4_000;
 const LONGEST_TOKEN: u64 = 24 * 60 * 60 * 1000;
 /// Unacknowledged events of a session.
 const WINDOW: usize = 8;
-/// Of a large event, in bytes.
+/// The padding of a large event, in bytes.
 const PADDING: usize = 6_000;
 /// How long a session waits for the acknowledgements of its last events.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -67,16 +66,7 @@ pub(super) async fn connect(
     credential: Credential,
     expires_at: Timestamp,
 ) -> Option<Session> {
-    let request = ConnectRequest {
-        identity: identity.clone(),
-        host: HUB.to_owned(),
-        credential,
-        protocol: Protocol::Mqtt,
-        peer: "sim".to_owned(),
-        model_id: None,
-        clean_session: client.services.node.get().is_multiple_of(2),
-        will: None,
-    };
+    let request = connect_request(client, identity, credential);
     let call = Call::Attach {
         device: identity.device.as_str().to_owned(),
         expires_at,
@@ -91,6 +81,24 @@ pub(super) async fn connect(
             open.end(refusal.into());
             None
         }
+    }
+}
+
+/// A request to connect to the client's hub.
+pub(super) fn connect_request(
+    client: &Client,
+    identity: &Identity,
+    credential: Credential,
+) -> ConnectRequest {
+    ConnectRequest {
+        identity: identity.clone(),
+        host: host_of(client.shared.hub).to_owned(),
+        credential,
+        protocol: Protocol::Mqtt,
+        peer: "sim".to_owned(),
+        model_id: None,
+        clean_session: client.services.node.get().is_multiple_of(2),
+        will: None,
     }
 }
 
@@ -143,7 +151,7 @@ async fn send(client: &mut Client, device: &Device, session: Session) {
         }
     }
     let all = async { while under_way.join_next().await.is_some() {} };
-    // What is not acknowledged by then stays unknown.
+    // Events that are not acknowledged by then have an unknown outcome.
     let _ = tokio::time::timeout(PATIENCE, all).await;
     let how = *client.random.pick(&[Departure::Clean, Departure::Lost]);
     session.detach(how).await;

@@ -11,7 +11,7 @@ use crate::sim::operator;
 /// Nodes that may join in a run.
 const NEWCOMERS: usize = 2;
 
-/// What a process was told to do with another node.
+/// An operator's command about another node, given to one process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Order {
     node: NodeId,
@@ -89,7 +89,7 @@ impl World {
             }
             let others = self.nodes.keys().filter(|other| **other != node.id());
             for other in others.copied() {
-                // Who is to leave may not have been let in yet.
+                // A node that is to leave may not have been admitted yet.
                 if self.newcomers.contains(&other) && order(other, Change::Join) {
                     operator::join(node, other);
                 }

@@ -9,6 +9,7 @@ use roost_model::{
 };
 
 use super::*;
+use crate::meta::VERSION;
 use crate::meta::{HubSettings, NewUnit, NodeRecord, UnitRecord};
 use crate::start::Start;
 
@@ -101,7 +102,7 @@ fn row(settings: HubSettings) -> Row {
             nodes: BTreeMap::from([(NodeId(1), node)]),
             retired: BTreeSet::from([NodeId(2)]),
             units: BTreeMap::from([(UnitId(0), unit)]),
-            level: Level::FIRST,
+            ..MetaState::default()
         },
     }
 }

@@ -11,7 +11,7 @@ use roost_model::Level;
 use roost_model::codec::Version;
 
 use super::MetaState;
-use crate::meta::machine::version_of;
+use crate::meta::version::decode_since;
 
 impl Encode for MetaState {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
@@ -22,22 +22,28 @@ impl Encode for MetaState {
         if self.level > Level::FIRST {
             self.level.encode(encoder)?;
         }
+        if self.level >= Level::HUBS {
+            self.last_unit.encode(encoder)?;
+            self.revision.encode(encoder)?;
+            self.cluster_key.encode(encoder)?;
+            self.certificates.encode(encoder)?;
+        }
         Ok(())
     }
 }
 
 impl Decode<Version> for MetaState {
     fn decode<D: Decoder<Context = Version>>(decoder: &mut D) -> Result<MetaState, DecodeError> {
-        let has_level = decoder.context().0 > version_of(Level::FIRST);
         Ok(MetaState {
             cluster: Decode::decode(decoder)?,
             nodes: Decode::decode(decoder)?,
             retired: Decode::decode(decoder)?,
             units: Decode::decode(decoder)?,
-            level: match has_level {
-                true => Decode::decode(decoder)?,
-                false => Level::FIRST,
-            },
+            level: decode_since(Level(2), decoder)?,
+            last_unit: decode_since(Level::HUBS, decoder)?,
+            revision: decode_since(Level::HUBS, decoder)?,
+            cluster_key: decode_since(Level::HUBS, decoder)?,
+            certificates: decode_since(Level::HUBS, decoder)?,
         })
     }
 }

@@ -5,6 +5,7 @@ use crate::meta::AccessCommand;
 
 mod access;
 mod configuration;
+mod hubs;
 
 fn settings() -> HubSettings {
     let name = HubName::parse("hub.local").unwrap();

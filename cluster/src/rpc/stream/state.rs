@@ -1,4 +1,4 @@
-//! What a stream's halves share with the connection's reader.
+//! The state that a stream's halves share with the connection's reader.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use super::StreamError;
 use crate::rpc::violation::Violation;
 
-/// What a message costs besides its payload, so that empty messages are bounded, too.
+/// A message's cost besides its payload, so that empty messages are bounded, too.
 const OVERHEAD: usize = 64;
 
 /// One stream at one end.
@@ -21,7 +21,7 @@ pub(crate) struct StreamState {
     receive_window: u32,
     /// Credit that this end has at most, in bytes.
     send_window: u32,
-    /// What the other end still takes.
+    /// The credit that the other end has granted.
     credit: Semaphore,
     inner: Mutex<Inner>,
 }
@@ -58,7 +58,7 @@ pub(crate) enum Direction {
     Outgoing,
 }
 
-/// What ending a direction did.
+/// The result of ending one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Ended {
     /// It had not ended before.
@@ -104,7 +104,7 @@ impl StreamState {
         &self.credit
     }
 
-    /// What sending a message costs.
+    /// The credit that a message uses.
     pub(crate) fn send_cost(&self, payload: usize) -> u32 {
         cost(payload, self.send_window)
     }

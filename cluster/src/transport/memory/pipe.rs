@@ -15,7 +15,7 @@ use super::Path;
 /// Bytes in flight in each direction before the writer waits, like a socket buffer.
 const CAPACITY: usize = 64 * 1024;
 
-/// The taps, and who waits at them. Index 0 is the dialer's end, 1 the acceptor's.
+/// The taps and their wakers. Index 0 is the dialer's end, 1 the acceptor's.
 pub(super) struct Wire {
     ends: [NodeId; 2],
     paths: Mutex<[Path; 2]>,

@@ -19,7 +19,7 @@ pub(super) struct SendArgs {
     #[arg(value_name = "DEVICE", value_parser = device_id)]
     device: DeviceId,
 
-    /// What to send
+    /// The message's body
     #[arg(
         value_name = "TEXT",
         required_unless_present = "file",
@@ -35,7 +35,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = property)]
     property: Vec<(String, String)>,
 
-    /// What feedback calls the message
+    /// The message's id, by which feedback refers to it
     #[arg(long, value_name = "ID")]
     message_id: Option<String>,
 
@@ -43,7 +43,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "ID")]
     correlation_id: Option<String>,
 
-    /// What the body is, for instance application/json
+    /// The body's media type, for instance application/json
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
 
@@ -51,7 +51,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "ENCODING")]
     content_encoding: Option<String>,
 
-    /// For which outcomes feedback is kept
+    /// The outcomes for which feedback is kept
     #[arg(long, value_enum)]
     ack: Option<Ack>,
 

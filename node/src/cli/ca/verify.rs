@@ -39,13 +39,13 @@ impl VerifyArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let proof = match (&self.pki, &self.proof) {
             (Some(folder), _) => {
-                let code = self.ask(&client).await?;
+                let code = self.request_code(&client).await?;
                 let issued = Authority::load(folder)?.issue_client(&code, PROOF_LIFETIME)?;
                 issued.certificate_pem().as_bytes().to_vec()
             }
             (None, Some(file)) => files::read_bytes(file)?,
             (None, None) => {
-                let code = self.ask(&client).await?;
+                let code = self.request_code(&client).await?;
                 say!("{}", one_line(&code));
                 return Ok(());
             }
@@ -56,7 +56,7 @@ impl VerifyArgs {
         Ok(())
     }
 
-    async fn ask(&self, client: &ServiceClient) -> anyhow::Result<String> {
+    async fn request_code(&self, client: &ServiceClient) -> anyhow::Result<String> {
         let path = ["admin", "certificates", &self.name, "verification-code"];
         let answer = client.send_bytes(Method::POST, &path, Vec::new()).await?;
         let authority: Value = answer.json().await?;

@@ -10,18 +10,19 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::hub_query;
 use crate::cli::duration;
 use crate::output::{pretty_json, say, tell};
-use crate::service::{ServiceClient, TargetArgs};
-use report::Report;
+use crate::service::{HubSummary, ServiceClient, ServiceError, TargetArgs};
+use report::{PartitionReport, Report};
 
 /// How often a command that waits looks again.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Entries that a replica may lack without a word about it: a busy partition gets that many in a moment.
 const FAR_BEHIND: u64 = 2000;
 
-/// Show the nodes, who leads what, and whether all is as it should be
+/// Show the nodes, the hubs, and whether all is as it should be
 ///
 /// Ends with status 1 when a node is down, a partition has no leader, or a copy is missing or behind.
 #[derive(Debug, Args)]
@@ -30,7 +31,7 @@ pub(super) struct StatusArgs {
     #[arg(long)]
     json: bool,
 
-    /// Show each partition too
+    /// Show each partition too: of all hubs, or of the one in --hub
     #[arg(long)]
     partitions: bool,
 
@@ -54,6 +55,11 @@ struct Status {
     answered_by: u64,
     meta_leader: Option<u64>,
     nodes: Vec<Node>,
+    #[serde(default)]
+    hubs: Vec<HubSummary>,
+    /// The hub to which `partitions` belong.
+    #[serde(default)]
+    hub: String,
     partitions: Vec<Partition>,
     problems: Option<Vec<String>>,
     #[serde(default)]
@@ -108,18 +114,23 @@ impl Partition {
 // === impl Status ===
 
 impl Status {
-    /// What is not as it should be.
+    /// The cluster's problems, a sentence each.
     fn problems(&self) -> Vec<String> {
-        self.problems.clone().unwrap_or_else(|| self.guess())
+        self.problems
+            .clone()
+            .unwrap_or_else(|| self.infer_problems())
     }
 
-    /// What can be told from the answer of a node of the first release.
-    fn guess(&self) -> Vec<String> {
-        let mut problems = Vec::new();
+    /// Derives problems from the answer of a node of the first release, which lists none.
+    fn infer_problems(&self) -> Vec<String> {
+        let down = self.nodes.iter().filter(|node| !node.reachable);
+        let mut problems: Vec<String> = down
+            .map(|node| format!("node {} is down", node.id))
+            .collect();
         if self.meta_leader.is_none() {
             problems.push("the meta group has no leader: too many nodes are down".to_owned());
         }
-        // Of a partition elsewhere that node cannot know.
+        // Such a node knows only the leaders of partitions that it has a replica of.
         let known = self.partitions.iter().filter(|p| !p.voters.is_empty());
         let leaderless = known.filter(|p| p.leader.is_none()).count();
         if leaderless > 0 {
@@ -139,10 +150,12 @@ impl Status {
     }
 
     /// Why a node must not be stopped now.
-    fn keeps(&self, id: u64) -> Option<String> {
+    fn reason_to_keep(&self, id: u64) -> Option<String> {
         match self.nodes.iter().find(|node| node.id == id) {
             None => Some(format!("there is no node {id}")),
             Some(node) if !node.reachable => Some(format!("node {id} is down already")),
+            // A node of the first release does not say which nodes are needed, so any problem forbids a stop.
+            Some(_) if self.problems.is_none() => self.infer_problems().into_iter().next(),
             Some(node) => node.needed.clone(),
         }
     }
@@ -151,11 +164,13 @@ impl Status {
 // === impl StatusArgs ===
 
 impl StatusArgs {
-    pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
+    pub(super) async fn execute(mut self) -> anyhow::Result<()> {
+        let hub = self.target.hub.take().map(String::from);
+        let hub = hub.as_deref();
+        let mut client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let (document, status) = match self.wait {
-            None => ask(&client).await?,
-            Some(limit) => self.wait(&client, limit).await?,
+            None => fetch_status(&client, hub).await?,
+            Some(limit) => self.wait(&mut client, hub, limit).await?,
         };
         let objection = self.objection(&status);
         if self.json {
@@ -169,9 +184,15 @@ impl StatusArgs {
                 "{}",
                 Report {
                     status: &status,
-                    partitions: self.partitions
+                    partitions: self.partitions || hub.is_some()
                 }
             );
+            if self.partitions && hub.is_none() {
+                for other in status.hubs.iter().filter(|other| other.name != status.hub) {
+                    let (_, status) = fetch_status(&client, Some(&other.name)).await?;
+                    tell!("{}", PartitionReport(&status));
+                }
+            }
         }
         match objection {
             Some(objection) => bail!(objection),
@@ -179,10 +200,10 @@ impl StatusArgs {
         }
     }
 
-    /// Why the answer to what is asked is no.
+    /// The reason to end with status 1, if there is one.
     fn objection(&self, status: &Status) -> Option<String> {
         if let Some(id) = self.may_stop {
-            return status.keeps(id);
+            return status.reason_to_keep(id);
         }
         match status.problems().len() {
             0 => None,
@@ -196,23 +217,42 @@ impl StatusArgs {
     /// Asks until the answer is yes, or the time is over. A node that is being restarted does not answer meanwhile.
     async fn wait(
         &self,
-        client: &ServiceClient,
+        client: &mut ServiceClient,
+        hub: Option<&str>,
         limit: Duration,
     ) -> anyhow::Result<(Value, Status)> {
         let deadline = tokio::time::Instant::now() + limit;
         loop {
-            let answer = ask(client).await;
+            let answer = fetch_status(client, hub).await;
             let is_yes = matches!(&answer, Ok((_, status)) if self.objection(status).is_none());
+            let error = answer
+                .as_ref()
+                .err()
+                .and_then(anyhow::Error::downcast_ref::<ServiceError>);
+            let lacks_rights = error.is_some_and(ServiceError::lacks_rights);
+            if lacks_rights && self.target.connection_string.is_none() {
+                // A development cluster tells its cluster key only once a node runs.
+                *client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+            } else if lacks_rights {
+                return answer;
+            }
             if is_yes || tokio::time::Instant::now() >= deadline {
                 return answer;
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-async fn ask(client: &ServiceClient) -> anyhow::Result<(Value, Status)> {
-    let document: Value = client.get(&["admin", "cluster"], &[]).await?.json().await?;
+async fn fetch_status(
+    client: &ServiceClient,
+    hub: Option<&str>,
+) -> anyhow::Result<(Value, Status)> {
+    let document: Value = client
+        .get(&["admin", "cluster"], &hub_query(hub))
+        .await?
+        .json()
+        .await?;
     let status = serde_json::from_value(document.clone())
         .context("the node's answer cannot be understood; try --json")?;
     Ok((document, status))
@@ -251,6 +291,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("b:7600   down"), "{text}");
+        assert_eq!(status.reason_to_keep(1).as_deref(), Some("node 2 is down"));
         assert!(text.contains("c:7600   never started"), "{text}");
         assert!(text.contains("1 partitions have no leader"), "{text}");
         assert!(
@@ -279,10 +320,16 @@ mod tests {
         });
         let status: Status = serde_json::from_value(document).unwrap();
         assert_eq!(status.problems(), ["node 3 is down"]);
-        assert_eq!(status.keeps(1).as_deref(), Some("it is"));
-        assert_eq!(status.keeps(2), None);
-        assert_eq!(status.keeps(3).as_deref(), Some("node 3 is down already"));
-        assert_eq!(status.keeps(4).as_deref(), Some("there is no node 4"));
+        assert_eq!(status.reason_to_keep(1).as_deref(), Some("it is"));
+        assert_eq!(status.reason_to_keep(2), None);
+        assert_eq!(
+            status.reason_to_keep(3).as_deref(),
+            Some("node 3 is down already")
+        );
+        assert_eq!(
+            status.reason_to_keep(4).as_deref(),
+            Some("there is no node 4")
+        );
         let text = Report {
             status: &status,
             partitions: false,

@@ -7,16 +7,17 @@ use anyhow::bail;
 use clap::Args;
 use serde::Deserialize;
 
-use crate::output::{Paint, say};
-use crate::service::{ServiceClient, TargetArgs};
+use super::hub_query;
+use crate::output::{Paint, one_line, say};
+use crate::service::{HubSummary, ServiceClient, TargetArgs};
 
-/// For the replicas of one partition to read all their rows.
+/// How long the replicas of one partition may take to read all their rows.
 const LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// Compare all copies of each partition, row by row
+/// Compare all copies of each partition, row by row: of all hubs, or of the one in --hub
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
-    /// Only this partition
+    /// Only this partition, of the first hub or of the one in --hub
     #[arg(long, value_name = "NUMBER")]
     partition: Option<u16>,
 
@@ -26,6 +27,9 @@ pub(super) struct VerifyArgs {
 
 #[derive(Debug, Deserialize)]
 struct Status {
+    /// A node of the first release lists none.
+    #[serde(default)]
+    hubs: Vec<HubSummary>,
     partitions: Vec<Partition>,
 }
 
@@ -43,27 +47,33 @@ struct Comparison {
 }
 
 impl VerifyArgs {
-    pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
+    pub(super) async fn execute(mut self) -> anyhow::Result<()> {
+        let hub = self.target.hub.take().map(String::from);
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let partitions = match self.partition {
-            Some(one) => vec![one],
-            None => {
-                let status = client.get(&["admin", "cluster"], &[]).await?;
-                let status: Status = status.json().await?;
-                status.partitions.iter().map(|one| one.id).collect()
-            }
+            Some(one) => vec![(hub, one)],
+            None => list_partitions(&client, hub).await?,
         };
         let paint = Paint::stdout();
         let mut odd = 0;
-        for partition in &partitions {
+        for (hub, partition) in &partitions {
+            let label = match hub {
+                Some(hub) => format!("{} partition {partition}", one_line(hub)),
+                None => format!("partition {partition}"),
+            };
+            let query = hub_query(hub.as_deref());
             let id = partition.to_string();
             let path = ["admin", "cluster", "partitions", &id, "checksums"];
-            let compared: Comparison = client.get_within(&path, LIMIT).await?.json().await?;
+            let compared: Comparison = client
+                .get_within(&path, &query, LIMIT)
+                .await?
+                .json()
+                .await?;
             match compared.verdict() {
-                Ok(text) => say!("partition {id}: {}", paint.good(text)),
+                Ok(text) => say!("{label}: {}", paint.good(text)),
                 Err(text) => {
                     odd += 1;
-                    say!("partition {id}: {}", paint.bad(text));
+                    say!("{label}: {}", paint.bad(text));
                 }
             }
         }
@@ -77,8 +87,32 @@ impl VerifyArgs {
     }
 }
 
+/// The partitions of one hub or of all, each with its hub's name unless the cluster has only that hub.
+async fn list_partitions(
+    client: &ServiceClient,
+    hub: Option<String>,
+) -> anyhow::Result<Vec<(Option<String>, u16)>> {
+    let query = hub_query(hub.as_deref());
+    let status: Status = client
+        .get(&["admin", "cluster"], &query)
+        .await?
+        .json()
+        .await?;
+    if hub.is_some() || status.hubs.len() < 2 {
+        return Ok(status
+            .partitions
+            .iter()
+            .map(|one| (hub.clone(), one.id))
+            .collect());
+    }
+    let hubs = status.hubs.iter();
+    Ok(hubs
+        .flat_map(|hub| (0..hub.partitions).map(|id| (Some(hub.name.clone()), id)))
+        .collect())
+}
+
 impl Comparison {
-    /// That all replicas are the same; `Err` with what is wrong.
+    /// A sentence on the replicas; `Err` if one differs or has not answered.
     fn verdict(&self) -> Result<String, String> {
         let mut by_checksum: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         let mut silent = Vec::new();

@@ -15,7 +15,7 @@ pub(super) struct RegenerateKeyArgs {
     #[command(flatten)]
     identity: IdentityArgs,
 
-    /// Which key
+    /// The key to replace
     #[arg(long, value_enum)]
     key: Which,
 

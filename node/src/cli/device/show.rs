@@ -103,7 +103,7 @@ fn ending_line(connection: &Value) -> String {
     }
 }
 
-/// What went wrong lately, the latest first.
+/// The identity's recent errors, the latest first.
 fn trouble_lines(connection: &Value) -> Vec<String> {
     let troubles = connection.get("trouble").and_then(Value::as_array);
     troubles.into_iter().flatten().map(trouble_line).collect()

@@ -6,7 +6,7 @@ use reqwest::Method;
 use roost_model::duration;
 use serde_json::{Map, Value};
 
-use super::{read, text};
+use super::{read_settings, text};
 use crate::output::{Table, say, tell};
 use crate::service::{ServiceClient, TargetArgs};
 use crate::settings::{self, Settings};
@@ -25,7 +25,7 @@ pub(super) struct SetArgs {
 impl SetArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let before = settings::each(&read(&client).await?);
+        let before = settings::each(&read_settings(&client).await?);
         let changes = changes(&before, self.assignments)?;
         let answer = client
             .send_json(Method::PATCH, &["admin", "hub"], &changes)

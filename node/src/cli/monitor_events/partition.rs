@@ -36,7 +36,7 @@ pub(super) struct PartitionReader {
 enum End {
     /// It broke; another one may do better.
     Broken,
-    /// Nobody wants more events.
+    /// The receiver of the events has ended.
     Unwanted,
     Failed(anyhow::Error),
 }

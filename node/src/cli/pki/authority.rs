@@ -1,4 +1,4 @@
-//! What several commands ask for: an authority for devices, and the kind of a new key.
+//! Options that several commands share: an authority for devices, and the kind of a new key.
 
 use std::path::{Path, PathBuf};
 

@@ -65,7 +65,7 @@ impl ServerArgs {
     }
 }
 
-/// Of the certificate in a file, if there is one.
+/// Reads the first certificate in a file, if there is one.
 fn facts(file: &Path) -> Option<CertificateFacts> {
     let found = certificates_from(&files::read_bytes(file).ok()?).ok()?;
     CertificateFacts::read(found.first()?).ok()

@@ -26,7 +26,7 @@ struct Rights {
     /// The policy: letters, digits, `-`, `.` and `_`
     name: String,
 
-    /// What it allows, with commas between
+    /// Its rights, with commas between
     #[arg(long, value_name = "RIGHTS", required = true, value_delimiter = ',', value_parser = right)]
     rights: Vec<String>,
 

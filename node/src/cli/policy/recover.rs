@@ -3,23 +3,39 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use roost_model::HubName;
 
 use crate::config::NodeConfig;
 use crate::output::say;
-use crate::owner_socket;
+use crate::owner_socket::{KeyRequest, TIMEOUT};
 
-/// Print the owner's connection string without knowing a key; for root on a running node
+/// Print the connection string of a hub's owner, or the cluster key; for root on a running node
 #[derive(Debug, Args)]
 pub(super) struct RecoverArgs {
     /// Configuration of the node on this machine (TOML)
     #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
     config: PathBuf,
+
+    /// The hub whose owner's key is lost [default: the first hub]
+    #[arg(long, value_name = "NAME")]
+    hub: Option<HubName>,
+
+    /// Print the cluster key instead
+    #[arg(long, conflicts_with = "hub")]
+    cluster: bool,
 }
 
 impl RecoverArgs {
-    pub(super) async fn execute(self) -> anyhow::Result<()> {
+    pub(super) fn execute(self) -> anyhow::Result<()> {
         let config = NodeConfig::load(&self.config)?;
-        say!("{}", owner_socket::ask(&config.storage.dir).await?);
+        let request = match self.cluster {
+            true => KeyRequest::cluster_key(),
+            false => KeyRequest {
+                hub: self.hub,
+                policy: None,
+            },
+        };
+        say!("{}", request.send(&config.storage.dir, TIMEOUT)??);
         Ok(())
     }
 }

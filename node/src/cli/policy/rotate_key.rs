@@ -9,14 +9,14 @@ use crate::service::{KeyKind, ServiceClient, TargetArgs};
 
 /// Replace one key of a policy by a new one
 ///
-/// What uses the old key is let in no more. These commands themselves use the primary key of iothubowner that
+/// Clients with the old key are refused. These commands themselves use the primary key of iothubowner that
 /// `roost dev` has written down: in a development cluster rotate the secondary one.
 #[derive(Debug, Args)]
 pub(super) struct RotateKeyArgs {
     /// The policy
     name: String,
 
-    /// Which key
+    /// The key to replace
     #[arg(value_enum)]
     key: KeyKind,
 

@@ -8,7 +8,7 @@ use crate::output::Table;
 /// Characters of a cell; what is cut off ends in three dots.
 const MAX_CELL: usize = 60;
 
-/// Columns in the order of the query. Of whole twins those that tell most.
+/// Columns in the order of the query. Whole twins are shown by their main fields.
 pub(super) fn table(query: &Query, rows: &[Value]) -> Table {
     let names = query.column_names();
     let columns: Vec<&str> = if names.is_empty() {

@@ -10,7 +10,7 @@ use crate::service::ServiceError;
 #[derive(Debug)]
 pub(crate) struct QueryPage {
     pub(crate) rows: Vec<Value>,
-    /// What asks for the next page.
+    /// The continuation token of the next page.
     pub(crate) continuation: Option<String>,
     /// How rows were found, as the hub tells it.
     pub(crate) plan: Option<String>,

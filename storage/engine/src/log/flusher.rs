@@ -1,4 +1,4 @@
-//! Who writes: what waits becomes one batch, one fsync, and then completions.
+//! Group commit: queued changes become one batch and one fsync, then their completions run.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,10 +10,10 @@ use std::time::Instant;
 use rocksdb::{ColumnFamily, DB, WriteBatch, WriteOptions};
 
 use super::GroupId;
-use super::drive::Step;
 use super::group::CacheShare;
 use super::layout::{self, Mark, end_of, entry_key, mark_key};
-use super::queue::{Change, Operation, Queue};
+use super::queue::{Operation, Queue};
+use super::tail::Change;
 use crate::error::EngineError;
 use crate::failure::Failure;
 use crate::metrics;
@@ -31,6 +31,17 @@ pub(super) struct Flusher {
     pub(super) syncs: AtomicU64,
 }
 
+/// The result of one step of a [`LogDrive`](super::LogDrive).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// Nothing waited.
+    Idle,
+    /// Completed operations that needed no write.
+    Written,
+    /// Wrote and, unless it failed, called fsync.
+    Synced,
+}
+
 // === impl Flusher ===
 
 impl Flusher {
@@ -43,15 +54,15 @@ impl Flusher {
 
     fn run(self) {
         let mut batch = Vec::new();
-        while self.queue.take(&mut batch, BATCH_BYTES) {
+        while self.queue.pop_batch(&mut batch, BATCH_BYTES) {
             self.flush(&mut batch);
         }
     }
 
-    /// Writes one batch of what waits.
+    /// Writes one batch of queued changes and runs their completions.
     pub(super) fn step(&self) -> Step {
         let mut batch = Vec::new();
-        self.queue.take_waiting(&mut batch, BATCH_BYTES);
+        self.queue.try_pop_batch(&mut batch, BATCH_BYTES);
         if batch.is_empty() {
             return Step::Idle;
         }
@@ -64,10 +75,10 @@ impl Flusher {
         Step::Synced
     }
 
-    /// Writes one batch of what waits, as far as a disk may take it that then refuses.
+    /// Writes one batch of queued changes and fails them, like a disk whose fsync fails.
     pub(super) fn refuse(&self, reason: &str) {
         let mut batch = Vec::new();
-        self.queue.take_waiting(&mut batch, BATCH_BYTES);
+        self.queue.try_pop_batch(&mut batch, BATCH_BYTES);
         let refused = Err(EngineError::Io(reason.into()));
         let result = self.write(&batch).and(refused);
         self.finish(&mut batch, &result);
@@ -95,7 +106,7 @@ impl Flusher {
         let bytes = operations.iter().map(Operation::cost).sum();
         let mut batch = WriteBatch::with_capacity_bytes(bytes);
         for operation in operations {
-            put(&mut batch, operation, entries, marks);
+            add_to_batch(&mut batch, operation, entries, marks);
         }
         if batch.is_empty() {
             return Ok(());
@@ -138,7 +149,7 @@ impl Flusher {
     }
 }
 
-fn put(
+fn add_to_batch(
     batch: &mut WriteBatch,
     operation: &Operation,
     entries: &ColumnFamily,
@@ -156,9 +167,9 @@ fn put(
             }
         }
         Change::Vote(vote) => batch.put_cf(marks, mark_key(Mark::Vote, group), vote),
-        Change::Truncate(removed) => remove(batch, entries, group, removed),
+        Change::Truncate(removed) => delete_entries(batch, entries, group, removed),
         Change::Purge { removed, purged } => {
-            remove(batch, entries, group, removed);
+            delete_entries(batch, entries, group, removed);
             batch.put_cf(
                 marks,
                 mark_key(Mark::Purged, group),
@@ -174,6 +185,12 @@ fn put(
                 batch.put_cf(marks, mark_key(Mark::Ended, group), ended);
             }
         }
+        Change::Remove => {
+            batch.delete_range_cf(entries, &entry_key(group, 0)[..], &end_of(group)[..]);
+            for mark in layout::MARK_KINDS {
+                batch.delete_cf(marks, mark_key(mark, group));
+            }
+        }
         Change::Nothing | Change::Refused(_) => {}
     }
     if let Some(committed) = &operation.committed {
@@ -181,7 +198,12 @@ fn put(
     }
 }
 
-fn remove(batch: &mut WriteBatch, entries: &ColumnFamily, group: GroupId, indexes: &Range<u64>) {
+fn delete_entries(
+    batch: &mut WriteBatch,
+    entries: &ColumnFamily,
+    group: GroupId,
+    indexes: &Range<u64>,
+) {
     if !indexes.is_empty() {
         let (from, to) = (
             entry_key(group, indexes.start),

@@ -1,4 +1,4 @@
-//! What the node keeps of one group: its order of changes and the newest part of its log.
+//! The in-memory state of one group: the order of its changes and the tail of its log.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

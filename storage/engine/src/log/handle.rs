@@ -8,19 +8,19 @@ use rocksdb::ReadOptions;
 
 use super::group::Group;
 use super::layout::{self, entry_key, parse_entry_key};
-use super::queue::{Change, Completion, Operation};
-use super::tail::Tail;
+use super::queue::{Completion, Operation};
+use super::tail::{Change, Tail};
 use super::{GroupId, Inner};
 use crate::error::EngineError;
 use crate::seeded::SeededBug;
 
 /// A handle to one group's log. Cheap to clone.
 ///
-/// Changes take effect for readers when the call returns; they are queued in the order of the calls
-/// and return at once, unless the queue is full: then they block until the flusher has caught up.
-/// Every completion runs exactly once, on the flusher thread and in queue order; it must only wake
-/// somebody up, and must not change a log or wait. (After [`LogStore::close`](super::LogStore::close)
-/// completions run at once on the caller's thread.)
+/// Changes take effect for readers when the call returns; they are queued in the order of the calls and
+/// return at once, unless the queue is full: then they block until the flusher has caught up. Every
+/// completion runs exactly once, on the flusher thread and in queue order; it must only wake a task, and must
+/// not change a log or wait. (After [`LogStore::close`](super::LogStore::close) completions run at once on
+/// the caller's thread.)
 #[derive(Clone)]
 pub struct GroupLog {
     group: Arc<Group>,
@@ -42,7 +42,7 @@ impl GroupLog {
         GroupLog { group, store }
     }
 
-    /// Whose log it is.
+    /// The group of this log.
     pub fn id(&self) -> GroupId {
         self.group.id
     }
@@ -77,8 +77,8 @@ impl GroupLog {
         self.group.tail.lock().vote()
     }
 
-    /// What [`LogStore::destroy_group`](super::LogStore::destroy_group) was told of where an earlier
-    /// log of this group ended.
+    /// The end marker of this group's destroyed log, as passed to
+    /// [`LogStore::destroy_group`](super::LogStore::destroy_group).
     pub fn ended(&self) -> Option<Bytes> {
         self.group.tail.lock().ended()
     }
@@ -89,7 +89,7 @@ impl GroupLog {
     }
 
     /// Appends entries from `first_index` on, which must be right behind the last one; an empty log
-    /// may start anywhere behind what was purged. They can be read when this returns, and are durable
+    /// may start anywhere behind the purged index. They can be read when this returns, and are durable
     /// when `done` gets `Ok`.
     ///
     /// `done` gets [`EngineError::Refused`] for a gap, an overlap or an index below the purged ones.
@@ -138,7 +138,7 @@ impl GroupLog {
         }
     }
 
-    /// None when a truncation or purge came in between: what was read may be of two histories then.
+    /// Returns `None` when a truncation or purge raced with the read, which may then mix two histories.
     fn try_read(
         &self,
         range: &Range<u64>,

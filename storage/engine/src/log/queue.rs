@@ -1,51 +1,28 @@
-//! What waits for the flusher, in the order in which it must reach the disk.
+//! The flusher's queue of changes, in the order in which they must reach the disk.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 
 use super::group::Group;
-use super::tail::Purged;
+use super::tail::Change;
 use crate::error::EngineError;
 
-/// What an operation costs in memory beside its entries.
+/// Bytes of memory that an operation takes beside its entries.
 const OPERATION_OVERHEAD: usize = 128;
 
 /// Runs exactly once; see [`GroupLog`](super::GroupLog).
 pub type Completion = Box<dyn FnOnce(Result<(), EngineError>) + Send>;
 
-/// One change of a group's log and who waits for it.
+/// One change of a group's log, with its completion.
 pub(super) struct Operation {
     pub(super) group: Arc<Group>,
     pub(super) change: Change,
     /// The group's committed marker, when it is newer than the one on disk.
     pub(super) committed: Option<Bytes>,
     pub(super) done: Option<Completion>,
-}
-
-#[derive(Debug)]
-pub(super) enum Change {
-    Append {
-        first: u64,
-        entries: Vec<Bytes>,
-        append: u64,
-    },
-    Vote(Bytes),
-    Truncate(Range<u64>),
-    Purge {
-        removed: Range<u64>,
-        purged: Purged,
-    },
-    /// Everything goes but the vote and the note of where a destroyed log ended: this one, if any.
-    Destroy {
-        ended: Option<Bytes>,
-    },
-    Nothing,
-    /// Was not accepted; its completion waits for its turn.
-    Refused(EngineError),
 }
 
 /// The one way to the disk. Bounded by bytes; when it is full, callers wait until the flusher has
@@ -60,7 +37,7 @@ pub(super) struct Queue {
 #[derive(Default)]
 struct State {
     waiting: VecDeque<Operation>,
-    /// Of what waits and of what the flusher is writing.
+    /// Bytes of the queued operations and of those being written.
     bytes: usize,
     closed: bool,
 }
@@ -87,8 +64,8 @@ impl Operation {
         }
     }
 
-    /// Whether there is something to write. It is synced then, also if nobody relies on it: a power
-    /// cut may tear whatever was not, and what is torn must be the last write.
+    /// Whether the operation writes anything. Every write is synced, because recovery assumes that only the
+    /// last write can be torn.
     pub(super) fn needs_sync(&self) -> bool {
         self.committed.is_some() || !matches!(self.change, Change::Nothing | Change::Refused(_))
     }
@@ -138,7 +115,7 @@ impl Queue {
         self.enqueue(&mut state, operation, cost);
     }
 
-    /// Appends an operation even if there is no room: for the few of an orderly end.
+    /// Appends an operation even to a full queue; used for the few writes of a shutdown.
     pub(super) fn push_unbounded(&self, operation: Operation) {
         let mut state = self.state.lock();
         if !state.closed {
@@ -155,7 +132,7 @@ impl Queue {
 
     /// Waits for operations and moves them to `batch`, up to about `most` bytes. False when the queue
     /// is closed and empty. The bytes stay in use until [`Queue::release`].
-    pub(super) fn take(&self, batch: &mut Vec<Operation>, most: usize) -> bool {
+    pub(super) fn pop_batch(&self, batch: &mut Vec<Operation>, most: usize) -> bool {
         let mut state = self.state.lock();
         while state.waiting.is_empty() {
             if state.closed {
@@ -167,8 +144,8 @@ impl Queue {
         true
     }
 
-    /// As [`Queue::take`], without waiting.
-    pub(super) fn take_waiting(&self, batch: &mut Vec<Operation>, most: usize) {
+    /// As [`Queue::pop_batch`], without waiting.
+    pub(super) fn try_pop_batch(&self, batch: &mut Vec<Operation>, most: usize) {
         self.state.lock().move_to(batch, most);
     }
 
@@ -177,21 +154,21 @@ impl Queue {
         self.state.lock().waiting.is_empty()
     }
 
-    /// Closes, and forgets what waits; its completions never run.
+    /// Closes, and discards the queued operations; their completions never run.
     pub(super) fn abandon(&self) {
         self.close();
         let waiting = std::mem::take(&mut self.state.lock().waiting);
-        // Outside of the lock: what a completion holds may come back here when it is dropped.
+        // Dropped outside of the lock: a completion's destructor may use this queue.
         drop(waiting);
     }
 
-    /// What had these bytes is written.
+    /// Frees the capacity of operations that have been written.
     pub(super) fn release(&self, bytes: usize) {
         self.state.lock().bytes -= bytes;
         self.freed.notify_all();
     }
 
-    /// Lets nothing more in. What waits already is still taken.
+    /// Refuses further operations. Queued ones are still written.
     pub(super) fn close(&self) {
         self.state.lock().closed = true;
         self.filled.notify_all();

@@ -1,4 +1,4 @@
-//! What is found of the groups when the log database is opened.
+//! Recovery of the groups when the log database is opened.
 
 use std::collections::HashMap;
 use std::sync::Arc;

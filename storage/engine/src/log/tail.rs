@@ -10,13 +10,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::queue::Change;
 use crate::error::EngineError;
 
-/// What an entry costs in memory beside its bytes.
+/// Bytes of memory that an entry takes beside its payload.
 const ENTRY_OVERHEAD: usize = 64;
 
-/// The state of one group's log as its owner sees it, ahead of the disk by what is queued.
+/// The state of one group's log as its owner sees it, ahead of the disk by the queued changes.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
     /// Indexes of the entries there are.
@@ -32,10 +31,10 @@ pub(super) struct Tail {
     removals: u64,
     vote: Option<Bytes>,
     committed: Option<Bytes>,
-    /// `committed` is newer than what was queued.
+    /// `committed` is newer than the last queued one.
     committed_unsaved: bool,
     purged: Option<Purged>,
-    /// What was noted of an earlier log of the group, which was destroyed.
+    /// The end marker of the group's earlier, destroyed log.
     ended: Option<Bytes>,
     destroyed: bool,
 }
@@ -53,7 +52,7 @@ pub(super) struct Purged {
     pub(super) mark: Bytes,
 }
 
-/// What the disk says about a group.
+/// A group's state as read from disk.
 #[derive(Debug, Default)]
 pub(super) struct Recovered {
     pub(super) range: Range<u64>,
@@ -61,6 +60,31 @@ pub(super) struct Recovered {
     pub(super) committed: Option<Bytes>,
     pub(super) purged: Option<Purged>,
     pub(super) ended: Option<Bytes>,
+}
+
+/// The write that makes a change of a [`Tail`] durable.
+#[derive(Debug)]
+pub(super) enum Change {
+    Append {
+        first: u64,
+        entries: Vec<Bytes>,
+        append: u64,
+    },
+    Vote(Bytes),
+    Truncate(Range<u64>),
+    Purge {
+        removed: Range<u64>,
+        purged: Purged,
+    },
+    /// Everything goes but the vote and the note of where a destroyed log ended: this one, if any.
+    Destroy {
+        ended: Option<Bytes>,
+    },
+    /// Removes the entries and all marks.
+    Remove,
+    Nothing,
+    /// Was not accepted; its completion waits for its turn.
+    Refused(EngineError),
 }
 
 // === impl Tail ===
@@ -202,7 +226,7 @@ impl Tail {
         }
     }
 
-    /// The committed mark, if it is newer than what was queued; it counts as queued then.
+    /// The committed mark, if it is newer than the last queued one; it counts as queued then.
     pub(super) fn take_unsaved_committed(&mut self) -> Option<Bytes> {
         if !std::mem::take(&mut self.committed_unsaved) {
             return None;
@@ -238,7 +262,7 @@ impl Tail {
         }
         self.removals += 1;
         let start = upto.saturating_add(1);
-        // Only what is there: range deletes that contain each other make reads slow.
+        // Deletes only existing entries: range deletes that contain each other make reads slow.
         let removed = self.range.start..self.range.end.min(start);
         while !self.newest.is_empty() && self.memory_start() < start {
             if let Some(kept) = self.newest.pop_front() {
@@ -252,7 +276,7 @@ impl Tail {
         Ok(Change::Purge { removed, purged })
     }
 
-    /// Forgets all but what a later log of the group begins with: the vote, and where this one ended.
+    /// Destroys the tail. Returns that of the group's next log, with the vote and the end marker.
     pub(super) fn destroy(&mut self, ended: Option<Bytes>) -> Tail {
         let next = Tail {
             vote: self.vote.take(),
@@ -267,7 +291,7 @@ impl Tail {
         next
     }
 
-    /// An append is durable: from memory goes what is, until no more than `keep` bytes are left.
+    /// Marks an append as durable, and evicts durable entries until no more than `keep` bytes are left.
     pub(super) fn durable(&mut self, append: u64, keep: usize) {
         self.durable = self.durable.max(append);
         while self.newest_bytes > keep

@@ -1,17 +1,22 @@
-//! Giving room back that purged entries take up.
+//! Compaction that frees the disk space of purged entries.
 
 use rocksdb::{CompactOptions, FlushOptions};
 
-use super::{LogStore, layout};
+use super::{GroupId, LogStore, layout};
 use crate::error::EngineError;
 
 impl LogStore {
-    /// Rewrites the files so that they hold what the logs still have, and little more. Purged entries stay in files
+    /// Compacts the files of all logs. Purged entries stay in files
     /// until enough new ones come, which on a quiet node is never. Blocks while it works; writes go on meanwhile.
     ///
     /// # Errors
     /// A database error; nothing is lost then.
     pub fn tidy(&self) -> Result<(), EngineError> {
+        self.compact_groups(GroupId(0), GroupId(u32::MAX))
+    }
+
+    /// Rewrites the files that hold entries of the groups from `first` to `last`.
+    pub(super) fn compact_groups(&self, first: GroupId, last: GroupId) -> Result<(), EngineError> {
         let db = &self.inner.db;
         let entries = layout::family(db, layout::ENTRIES)?;
         let marks = layout::family(db, layout::MARKS)?;
@@ -21,7 +26,8 @@ impl LogStore {
         db.flush_cfs_opt(&[entries, marks], &flush)?;
         let mut compact = CompactOptions::default();
         compact.set_exclusive_manual_compaction(false);
-        db.compact_range_cf_opt(entries, None::<&[u8]>, None::<&[u8]>, &compact);
+        let (from, to) = (layout::entry_key(first, 0), layout::end_of(last));
+        db.compact_range_cf_opt(entries, Some(from), Some(to), &compact);
         Ok(())
     }
 }

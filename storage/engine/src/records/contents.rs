@@ -1,4 +1,4 @@
-//! What the records of a file are, as far as it tells whether two of them were written together.
+//! Parses records just far enough to decide whether two of them belong to one write.
 
 // Tags of the fields of an edit, from RocksDB's `version_edit.h`.
 const COMPARATOR: u64 = 1;
@@ -7,7 +7,7 @@ const NEXT_FILE_NUMBER: u64 = 3;
 const PREVIOUS_LOG_NUMBER: u64 = 9;
 const DATABASE_ID: u64 = (1 << 13) + 1;
 
-/// What a file of records holds.
+/// The kind of records in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Contents {
     /// A write-ahead log: changes of rows. Each record is a write of its own.
@@ -20,8 +20,8 @@ pub(super) enum Contents {
 // === impl Contents ===
 
 impl Contents {
-    /// What tells records of one write from those of later ones, given the begin of one: the number of its first
-    /// change, or the number that the database's next file was to get. Some edits at the begin of a manifest have none.
+    /// The number that distinguishes a record's write from later ones: the number of its first change, or the
+    /// number that the database's next file was to get. Some edits at the start of a manifest have none.
     pub(super) fn number(self, record: &[u8]) -> Option<u64> {
         match self {
             Contents::Changes => record

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::contents::Contents;
 use super::fragment::{self, BLOCK, Fragment, HEADER};
 
-/// What a disk writes as a whole, at least. The file system writes pages of eight of them.
+/// The smallest unit that a disk writes atomically. The file system writes pages of eight of them.
 const SECTOR: usize = 512;
 
 /// How a file of records ends.
@@ -37,7 +37,7 @@ struct Reader {
     behind: Option<Begun>,
 }
 
-/// Where a record begins, and what [`Contents::number`] says of it.
+/// A record's offset and its [`Contents::number`].
 #[derive(Clone, Copy)]
 struct Begun {
     at: u64,
@@ -60,7 +60,7 @@ impl End {
         };
         while reader.next_block()? {
             if let Some(broken) = reader.follow() {
-                return reader.judge(broken);
+                return reader.classify_break(broken);
             }
         }
         Ok(reader.end())
@@ -95,8 +95,8 @@ impl Reader {
         None
     }
 
-    /// Tells a write that was not finished from one that was changed later, by its first broken fragment.
-    fn judge(mut self, broken: usize) -> io::Result<End> {
+    /// Decides by the first broken fragment whether a write was torn or corrupted later.
+    fn classify_break(mut self, broken: usize) -> io::Result<End> {
         let rest = &self.block[broken..];
         let ends_early = self.block.len() < BLOCK && fragment::is_longer_than(rest);
         let is_torn = ends_early || has_hole(self.begin + broken as u64, rest);
@@ -135,7 +135,7 @@ impl Reader {
     fn is_later(&mut self, record: Option<Begun>) -> bool {
         match (self.contents, record) {
             (Contents::Changes, Some(record)) => self.last.is_none_or(|last| {
-                // What a device has sent may look like a record, but for the number, which it does not know.
+                // A device's payload may imitate a record, but the device does not know the number.
                 let most = last.number.saturating_add(record.at - last.at);
                 last.number < record.number && record.number <= most
             }),

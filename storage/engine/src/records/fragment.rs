@@ -76,7 +76,7 @@ pub(super) fn has_flipped_bit(block: &[u8]) -> bool {
         || is_effect_of_a_bit(unmask(expected) ^ unmask(header.checksum), 1 + body.len())
 }
 
-/// What stands in front of a fragment's bytes.
+/// The header of a fragment.
 struct Header<'a> {
     checksum: u32,
     length: u16,

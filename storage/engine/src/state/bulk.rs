@@ -19,9 +19,9 @@ self_cell!(
     }
 );
 
-/// Writes sorted files, which [`StateStore::ingest`](super::StateStore::ingest) takes in. Memory
-/// does not grow with what is written. Files of a writer that is dropped unfinished stay in its
-/// directory, which is the caller's to remove.
+/// Writes sorted files, which [`StateStore::ingest`](super::StateStore::ingest) takes in. Memory does not
+/// grow with the data. Files of a writer that is dropped unfinished stay in its directory, which is the
+/// caller's to remove.
 pub struct BulkWriter {
     dir: PathBuf,
     tables: Vec<Table>,
@@ -68,14 +68,11 @@ impl BulkWriter {
     /// the other, because each change begins a file.
     ///
     /// # Errors
-    /// [`EngineError`] when a file cannot be written, [`EngineError::Refused`] for a key that does
-    /// not ascend or a table that there is not.
+    /// [`EngineError`] when a file cannot be written, [`EngineError::Refused`] for a key that does not ascend
+    /// or an unknown table.
     pub fn put(&mut self, table: TableId, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
         let Some(rows) = self.tables.get_mut(table.0) else {
-            return Err(EngineError::refused(format!(
-                "there is no table {}",
-                table.0
-            )));
+            return Err(EngineError::no_table(table));
         };
         match &mut rows.last_key {
             Some(last) if key <= &last[..] => {
@@ -122,10 +119,7 @@ impl BulkWriter {
 
     fn open_file(&mut self, table: TableId) -> Result<OpenFile, EngineError> {
         let Some(rows) = self.tables.get_mut(table.0) else {
-            return Err(EngineError::refused(format!(
-                "there is no table {}",
-                table.0
-            )));
+            return Err(EngineError::no_table(table));
         };
         let path = self
             .dir

@@ -1,13 +1,16 @@
 //! Walking a table without copying its rows.
 
-use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode};
+use rocksdb::{DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode};
 
+use super::families::{Database, Family};
 use crate::error::EngineError;
 use crate::failure::Failure;
 
 /// A place in a range of a table, at one moment. Stands on a row, or past the last one.
 pub struct Cursor<'a> {
-    rows: DBRawIteratorWithThreadMode<'a, DB>,
+    rows: DBRawIteratorWithThreadMode<'a, Database>,
+    /// Dropped after the iterator.
+    _family: Family<'a>,
     failure: &'a Failure,
 }
 
@@ -22,14 +25,18 @@ impl std::fmt::Debug for Cursor<'_> {
 impl<'a> Cursor<'a> {
     /// On the first row within the bounds that the options have.
     pub(super) fn over(
-        snapshot: &'a SnapshotWithThreadMode<'_, DB>,
-        family: &ColumnFamily,
+        snapshot: &'a SnapshotWithThreadMode<'_, Database>,
+        family: Family<'a>,
         options: ReadOptions,
         failure: &'a Failure,
     ) -> Cursor<'a> {
-        let mut rows = snapshot.raw_iterator_cf_opt(family, options);
+        let mut rows = snapshot.raw_iterator_cf_opt(&family, options);
         rows.seek_to_first();
-        Cursor { rows, failure }
+        Cursor {
+            rows,
+            _family: family,
+            failure,
+        }
     }
 
     /// Key and value; `None` past the last row, or after an error.

@@ -1,4 +1,4 @@
-//! What happens to tables as files: taken in, dropped, linked, measured.
+//! File operations on tables: ingestion, deletion, compaction, checkpoints and sizes.
 
 use std::path::{Path, PathBuf};
 
@@ -20,7 +20,7 @@ impl StateStore {
     /// [`EngineError`] when the directory cannot be made.
     pub fn bulk_writer(&self, dir: &Path) -> Result<BulkWriter, EngineError> {
         let inner = &self.inner;
-        let tables = inner.tables.iter();
+        let tables = inner.families.specs().iter();
         BulkWriter::create(
             dir,
             tables.map(|spec| inner.options.table(spec, &inner.cache)),
@@ -28,29 +28,41 @@ impl StateStore {
     }
 
     /// Takes finished files in, moving them. Durable when this returns, and so is everything that
-    /// was written before. Their rows replace rows of the same keys.
+    /// was written before. Their rows replace rows of the same keys, and belong to no shard.
     ///
     /// # Errors
     /// [`EngineError`]; the files of some tables may have been taken in. After a crash the same.
     pub fn ingest(&self, files: Vec<(TableId, Vec<PathBuf>)>) -> Result<(), EngineError> {
-        // Else a crash would leave the files and take back what came before them.
+        self.ingest_with_prefix(&[], files)
+    }
+
+    /// As [`StateStore::ingest`], for files whose keys all begin with `prefix`: it selects the shards.
+    ///
+    /// # Errors
+    /// As [`StateStore::ingest`].
+    pub fn ingest_with_prefix(
+        &self,
+        prefix: &[u8],
+        files: Vec<(TableId, Vec<PathBuf>)>,
+    ) -> Result<(), EngineError> {
+        // Else a crash would leave the files and lose the writes before them.
         self.flush()?;
+        let _family_set = self.freeze_family_set();
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
         for (table, paths) in files {
             if !paths.is_empty() {
-                let family = self.family(table)?;
-                self.inner
-                    .db
+                let family = &self.family(table, prefix)?;
+                self.db()
                     .ingest_external_file_cf_opts(family, &options, paths)?;
             }
         }
         Ok(())
     }
 
-    /// Drops files that lie wholly within a range (`to` is exclusive), at once and for good: what
-    /// says that the rows are gone must have been flushed before. Rows of the range that share a
-    /// file with others stay, as do those not compacted yet; a range delete removes them.
+    /// Drops files that lie wholly within a range (`to` is exclusive), at once and for good: the write that
+    /// makes the rows obsolete must have been flushed before. Rows of the range that share a file with others
+    /// stay, as do those not compacted yet; a range delete removes them.
     ///
     /// Does nothing while a [`View`](super::View) is open, which may still need the rows; the
     /// range delete frees the space later then, by compaction.
@@ -64,13 +76,13 @@ impl StateStore {
         to: &[u8],
     ) -> Result<(), EngineError> {
         self.inner.failure.check()?;
-        let family = self.family(table)?;
+        let family = &self.family(table, from)?;
         let Some(last) = last_before(to).filter(|last| from <= &last[..]) else {
             return Ok(());
         };
-        self.inner
-            .views
-            .unless_open(|| self.must(self.inner.db.delete_file_in_range_cf(family, from, &last)))
+        self.inner.views.unless_open(|| {
+            self.poison_on_error(self.db().delete_file_in_range_cf(family, from, &last))
+        })
     }
 
     /// Rewrites the files that have rows of a range (`to` is exclusive), without the deleted ones. Blocks while it
@@ -80,17 +92,17 @@ impl StateStore {
     /// [`EngineError`] when there is no such table, or the store is out of service.
     pub fn compact(&self, table: TableId, from: &[u8], to: &[u8]) -> Result<(), EngineError> {
         self.inner.failure.check()?;
+        let _family_set = self.freeze_family_set();
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
-        let family = self.family(table)?;
-        self.inner
-            .db
+        let family = &self.family(table, from)?;
+        self.db()
             .compact_range_cf_opt(family, Some(from), Some(to), &options);
         Ok(())
     }
 
-    /// Bytes on disk that a range takes, roughly; what is not flushed does not count. Large values
-    /// are taken to be spread evenly over the table's rows.
+    /// Bytes on disk that a range takes, roughly; unflushed rows do not count. Large values are taken to be
+    /// spread evenly over the table's rows.
     ///
     /// # Errors
     /// [`EngineError`] when there is no such table.
@@ -103,7 +115,7 @@ impl StateStore {
         if from >= to {
             return Ok(0);
         }
-        let (db, family) = (&self.inner.db, self.family(table)?);
+        let (db, family) = (self.db(), &self.family(table, from)?);
         let sizes = db.get_approximate_sizes_cf(family, &[Range::new(from, to)]);
         let rows = sizes.first().copied().unwrap_or(0);
         let all = db
@@ -123,16 +135,18 @@ impl StateStore {
     /// [`EngineError`] when the directory exists or cannot be written.
     pub fn checkpoint(&self, dir: &Path) -> Result<(), EngineError> {
         self.flush()?;
-        Ok(Checkpoint::new(&self.inner.db)?.create_checkpoint(dir)?)
+        let _family_set = self.freeze_family_set();
+        Ok(Checkpoint::new(self.db())?.create_checkpoint(dir)?)
     }
 
-    /// Copies the files of this moment to `dir`, which must not exist: what a process finds that
-    /// starts after this one was killed. What was written since the last flush is not in it.
+    /// Copies the files to `dir`, which must not exist, as a crash would leave them: without the writes since
+    /// the last flush.
     ///
     /// # Errors
     /// [`EngineError`] when the directory exists or cannot be written.
     pub fn copy_files(&self, dir: &Path) -> Result<(), EngineError> {
-        files::copy(&self.inner.db, dir)
+        let _family_set = self.freeze_family_set();
+        files::copy(self.db(), dir)
     }
 }
 

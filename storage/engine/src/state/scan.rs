@@ -1,8 +1,9 @@
 //! Ordered reads of a key range.
 
 use bytes::Bytes;
-use rocksdb::{ColumnFamily, DB, DBIteratorWithThreadMode, IteratorMode, ReadOptions};
+use rocksdb::{DBIteratorWithThreadMode, IteratorMode, ReadOptions};
 
+use super::families::{Database, Family};
 use crate::error::EngineError;
 use crate::failure::Failure;
 
@@ -16,7 +17,9 @@ pub struct Scan<'a> {
 }
 
 struct Rows<'a> {
-    inner: DBIteratorWithThreadMode<'a, DB>,
+    inner: DBIteratorWithThreadMode<'a, Database>,
+    /// Dropped after the iterator.
+    _family: Family<'a>,
     failure: &'a Failure,
 }
 
@@ -32,17 +35,21 @@ impl std::fmt::Debug for Scan<'_> {
 
 impl<'a> Scan<'a> {
     pub(super) fn over(
-        db: &'a DB,
-        family: &ColumnFamily,
+        db: &'a Database,
+        family: Family<'a>,
         (from, to): (&[u8], &[u8]),
         failure: &'a Failure,
     ) -> Scan<'a> {
         if from >= to {
             return Scan { rows: Err(None) };
         }
-        let inner = db.iterator_cf_opt(family, bounds(from, to), IteratorMode::Start);
+        let inner = db.iterator_cf_opt(&family, bounds(from, to), IteratorMode::Start);
         Scan {
-            rows: Ok(Rows { inner, failure }),
+            rows: Ok(Rows {
+                inner,
+                _family: family,
+                failure,
+            }),
         }
     }
 
@@ -73,8 +80,8 @@ impl Iterator for Scan<'_> {
 
 /// The last row of a range.
 pub(super) fn last(
-    db: &DB,
-    family: &ColumnFamily,
+    db: &Database,
+    family: &Family<'_>,
     (from, to): (&[u8], &[u8]),
     failure: &Failure,
 ) -> Result<Option<Row>, EngineError> {

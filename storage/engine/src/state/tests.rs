@@ -3,6 +3,7 @@ mod crash;
 mod damage;
 mod files;
 mod flush;
+mod shards;
 
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
@@ -203,7 +204,7 @@ fn callers_that_wait_for_a_flush_share_the_next_one() {
 
 /// Files of the small table; each flush that finds something adds one.
 fn files_of(store: &StateStore) -> u64 {
-    let (db, family) = (&store.inner.db, store.family(SMALL).unwrap());
+    let (db, family) = (store.db(), &store.family(SMALL, b"").unwrap());
     db.property_int_value_cf(family, "rocksdb.num-files-at-level0")
         .unwrap()
         .unwrap()

@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rocksdb::{DB, SnapshotWithThreadMode};
+use rocksdb::SnapshotWithThreadMode;
 use self_cell::self_cell;
 
 use super::cursor::Cursor;
-use super::family;
+use super::families::{Database, Families};
 use super::scan::bounds;
 use crate::error::EngineError;
 use crate::failure::Failure;
-use crate::table::{TableId, TableSpec};
+use crate::table::TableId;
 
-type Snapshot<'a> = SnapshotWithThreadMode<'a, DB>;
+type Snapshot<'a> = SnapshotWithThreadMode<'a, Database>;
 
 self_cell!(
-    struct Moment {
-        owner: Arc<DB>,
+    struct OwnedSnapshot {
+        owner: Arc<Families>,
         #[not_covariant]
         dependent: Snapshot,
     }
@@ -27,8 +27,7 @@ self_cell!(
 
 /// A consistent read-only view. Holding it keeps old rows on disk, and the store open.
 pub struct View {
-    moment: Moment,
-    tables: Arc<[TableSpec]>,
+    snapshot: OwnedSnapshot,
     failure: Arc<Failure>,
     _open: Open,
 }
@@ -70,17 +69,11 @@ impl Drop for Open {
 // === impl View ===
 
 impl View {
-    pub(super) fn open(
-        db: Arc<DB>,
-        tables: Arc<[TableSpec]>,
-        views: Arc<Views>,
-        failure: Arc<Failure>,
-    ) -> View {
+    pub(super) fn open(families: Arc<Families>, views: Arc<Views>, failure: Arc<Failure>) -> View {
         *views.open.lock() += 1;
         View {
             _open: Open(views),
-            moment: Moment::new(db, |db| db.snapshot()),
-            tables,
+            snapshot: OwnedSnapshot::new(families, |families| families.db().snapshot()),
             failure,
         }
     }
@@ -90,17 +83,16 @@ impl View {
     /// # Errors
     /// [`EngineError`] when the disk cannot be read.
     pub fn get(&self, table: TableId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.moment.with_dependent(|db, snapshot| {
-            let family = family(db, &self.tables, table)?;
+        self.snapshot.with_dependent(|families, snapshot| {
+            let family = &families.of_key(table, key)?;
             let row = snapshot.get_cf(family, key);
             let row = row.map_err(|error| self.failure.on_read(error))?;
             Ok(row.map(Bytes::from))
         })
     }
 
-    /// Hands the rows from `from` (inclusive) to `to` (exclusive), ascending, to `take` until it
-    /// says to stop. Rows that are read from disk displace none in the cache: who reads a whole table
-    /// rarely reads it again.
+    /// Hands the rows from `from` (inclusive) to `to` (exclusive), ascending, to `take` until it says to
+    /// stop. Does not fill the block cache, since full scans are rarely repeated.
     ///
     /// # Errors
     /// [`EngineError`] when the disk cannot be read, or what `take` returned.
@@ -111,8 +103,8 @@ impl View {
         to: &[u8],
         mut take: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, E>,
     ) -> Result<(), E> {
-        self.moment.with_dependent(|db, snapshot| {
-            let family = family(db, &self.tables, table)?;
+        self.snapshot.with_dependent(|families, snapshot| {
+            let family = families.of_key(table, from)?;
             let mut options = bounds(from, to);
             options.fill_cache(false);
             let mut cursor = Cursor::over(snapshot, family, options, &self.failure);
@@ -130,15 +122,15 @@ impl View {
     /// order of the ranges.
     ///
     /// # Errors
-    /// [`EngineError`] for a table that there is not, or what `walk` returned.
+    /// [`EngineError`] for an unknown table, or what `walk` returned.
     pub fn walk<T, E: From<EngineError>>(
         &self,
         ranges: &[(TableId, &[u8], &[u8])],
         walk: impl FnOnce(Vec<Cursor<'_>>) -> Result<T, E>,
     ) -> Result<T, E> {
-        self.moment.with_dependent(|db, snapshot| {
+        self.snapshot.with_dependent(|families, snapshot| {
             let cursors = ranges.iter().map(|(table, from, to)| {
-                let family = family(db, &self.tables, *table)?;
+                let family = families.of_key(*table, from)?;
                 let options = bounds(from, to);
                 Ok(Cursor::over(snapshot, family, options, &self.failure))
             });

@@ -24,7 +24,7 @@ fn it_is_written_as_a_configuration_file_has_it() {
 }
 
 #[test]
-fn what_a_change_does_not_name_stays() {
+fn settings_that_a_change_omits_stay() {
     let first = json!({ "limits": { "max_twin_depth": 12 }, "retention": { "age": "7d" } });
     let first = changed(&hub(), first).unwrap();
     assert_eq!(first.limits.max_twin_depth, 12);
@@ -86,7 +86,7 @@ fn a_hub_that_gets_another_name_answers_to_the_old_one_until_that_is_taken_away(
 }
 
 #[test]
-fn what_cannot_be_is_refused_by_name() {
+fn an_invalid_setting_is_refused_by_name() {
     for (changes, told) in [
         (json!({ "nam": "x" }), "nam is no setting"),
         (
@@ -130,7 +130,7 @@ fn what_cannot_be_is_refused_by_name() {
 }
 
 #[test]
-fn what_lacks_a_unit_or_has_another_one_is_refused_with_an_example() {
+fn a_value_that_lacks_a_unit_or_has_another_one_is_refused_with_an_example() {
     for (changes, told) in [
         (json!({ "retention": { "age": 7 } }), "`7days`"),
         (json!({ "retention": { "age": "7" } }), "`7days`"),

@@ -55,7 +55,7 @@ fn a_policy_has_an_event_hubs_string() {
 }
 
 #[test]
-fn what_is_no_connection_string_is_refused_with_its_reason() {
+fn an_invalid_connection_string_is_refused_with_its_reason() {
     use InvalidConnectionString as Invalid;
     let table = [
         ("".to_owned(), Invalid::Missing("HostName")),
@@ -127,7 +127,7 @@ fn a_pasted_string_is_read_without_what_came_with_it() {
 }
 
 #[test]
-fn what_is_wrong_with_a_pasted_string_is_named() {
+fn the_fault_of_a_pasted_string_is_named() {
     let key = KEY.trim_end_matches('=');
     for (text, told) in [
         ("HostName=hub.example".to_owned(), "put quotes around it"),

@@ -1,6 +1,6 @@
 //! How the sender of an event proved who it is.
 
-/// Whose credential it was.
+/// The owner of the credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum AuthScope {
     /// A shared access policy of the hub.
@@ -9,7 +9,7 @@ pub enum AuthScope {
     Module,
 }
 
-/// What kind of credential it was.
+/// The kind of credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum AuthKind {
     /// A shared access signature.

@@ -66,7 +66,7 @@ impl BatchHeader {
         out.put_u32_le(self.count);
     }
 
-    /// Reads the header at the front of `bytes`; what follows it is not looked at.
+    /// Reads the header at the front of `bytes` and ignores the rest.
     pub fn decode(bytes: &[u8]) -> Result<Self, BatchError> {
         let (&version, rest) = bytes.split_first().ok_or(BatchError::Truncated)?;
         if version != Self::VERSION {

@@ -1,10 +1,10 @@
-//! What a device said.
+//! The content of an event.
 
 use bytes::Bytes;
 
 use super::SystemProperty;
 
-/// What a device said: properties and a body. Who said it is not part of it; see [`super::Origin`].
+/// The content of an event: properties and a body. The sender is in [`super::Origin`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Event {
     /// At most one of each; in the order in which they were sent.
@@ -36,7 +36,7 @@ impl Event {
         found.map(|(_, value)| value.as_str())
     }
 
-    /// Sets a system property, replacing what is there.
+    /// Sets a system property, replacing its previous value.
     pub fn set_system_property(&mut self, property: SystemProperty, value: String) {
         match self.system.iter_mut().find(|(name, _)| *name == property) {
             Some((_, present)) => *present = value,

@@ -102,7 +102,7 @@ pub struct Record {
 impl Record {
     /// Takes the first record off `bytes`; `None` when they are used up.
     ///
-    /// Checks every length and code of the header; what follows the identity key is checked by
+    /// Checks every length and code of the header; the content behind the identity key is checked by
     /// [`Self::event`]. On an error `bytes` are unchanged.
     pub fn split(bytes: &mut Bytes) -> Result<Option<Self>, RecordError> {
         if bytes.is_empty() {
@@ -117,17 +117,17 @@ impl Record {
 
     fn read_header(raw: Bytes) -> Result<Self, RecordError> {
         let mut rest = raw.get(PREFIX..).ok_or(RecordError::Truncated)?;
-        let [version] = take(&mut rest)?;
+        let [version] = read_array(&mut rest)?;
         if version != VERSION {
             return Err(RecordError::UnknownVersion(version));
         }
-        let [source, scope, kind] = take(&mut rest)?;
+        let [source, scope, kind] = read_array(&mut rest)?;
         let source = MessageSource::from_code(source).ok_or(RecordError::UnknownCode)?;
         let auth = AuthMethod::from_codes(scope, kind).ok_or(RecordError::UnknownCode)?;
-        let epoch = ConnectionEpoch(u64::from_le_bytes(take(&mut rest)?));
-        let sequence = u64::from_le_bytes(take(&mut rest)?);
-        let generation = Generation(u64::from_le_bytes(take(&mut rest)?));
-        let key_len = usize::from(u16::from_le_bytes(take(&mut rest)?));
+        let epoch = ConnectionEpoch(u64::from_le_bytes(read_array(&mut rest)?));
+        let sequence = u64::from_le_bytes(read_array(&mut rest)?);
+        let generation = Generation(u64::from_le_bytes(read_array(&mut rest)?));
+        let key_len = usize::from(u16::from_le_bytes(read_array(&mut rest)?));
         if key_len == 0 || key_len > MAX_KEY {
             return Err(RecordError::InvalidIdentity);
         }
@@ -145,17 +145,17 @@ impl Record {
         })
     }
 
-    /// The record's bytes, the length in front included: what [`encode_record`] wrote.
+    /// The record's bytes, the length in front included, as [`encode_record`] wrote them.
     pub fn raw(&self) -> &Bytes {
         &self.raw
     }
 
-    /// Who sent it, as in [`identity_key`]. Not yet checked to be an identity.
+    /// The sender, as in [`identity_key`]. Not yet checked to be an identity.
     pub fn identity_key(&self) -> &[u8] {
         self.raw.get(FIXED..self.key_end).unwrap_or_default()
     }
 
-    /// Who sent it. Fails with [`RecordError::InvalidIdentity`].
+    /// The sender. Fails with [`RecordError::InvalidIdentity`].
     pub fn identity(&self) -> Result<Identity, RecordError> {
         let invalid = RecordError::InvalidIdentity;
         let key = std::str::from_utf8(self.identity_key()).map_err(|_| invalid)?;
@@ -193,13 +193,13 @@ impl Record {
         self.source
     }
 
-    /// What the device said. The body shares the record's buffer.
+    /// The event's content. The body shares the record's buffer.
     pub fn event(&self) -> Result<Event, RecordError> {
         let mut rest = self.raw.get(self.key_end..).ok_or(RecordError::Truncated)?;
         let count = take_count(&mut rest)?;
         let mut system = Vec::with_capacity(count);
         for _ in 0..count {
-            let [code] = take(&mut rest)?;
+            let [code] = read_array(&mut rest)?;
             let property =
                 SystemProperty::from_code(code).ok_or(RecordError::UnknownProperty(code))?;
             let length = take_varint(&mut rest)?;
@@ -225,10 +225,10 @@ impl Record {
     }
 }
 
-/// How long the first record of `bytes` is, its length field included, if all of it is there.
+/// The length of the first record of `bytes`, its length field included, if the record is complete.
 pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, RecordError> {
     let mut rest = bytes;
-    let length = u32::from_le_bytes(take(&mut rest)?) as usize;
+    let length = u32::from_le_bytes(read_array(&mut rest)?) as usize;
     if rest.len() < length {
         Err(RecordError::Truncated)
     } else {
@@ -236,7 +236,7 @@ pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, RecordError> {
     }
 }
 
-fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], RecordError> {
+fn read_array<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], RecordError> {
     let (head, tail) = rest.split_first_chunk().ok_or(RecordError::Truncated)?;
     *rest = tail;
     Ok(*head)

@@ -1,43 +1,12 @@
-//! What kind of event a record is.
+//! The kinds of events.
 
-macro_rules! sources {
-    ($($(#[$doc:meta])* $variant:ident = $code:literal, $name:literal;)*) => {
-        /// `iothub-message-source`: what kind of event a record is.
-        ///
-        /// The code is stored in every record and never reused.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-        #[repr(u8)]
-        pub enum MessageSource {
-            $($(#[$doc])* $variant = $code,)*
-        }
+use super::coded_enum::coded_enum;
 
-        impl MessageSource {
-            pub const ALL: &[Self] = &[$(Self::$variant),*];
+coded_enum! {
+    /// The kind of an event: the annotation `iothub-message-source`.
+    pub enum MessageSource;
 
-            /// The value of the `iothub-message-source` annotation.
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $name,)*
-                }
-            }
-
-            /// The stored code.
-            pub const fn code(self) -> u8 {
-                self as u8
-            }
-
-            pub const fn from_code(code: u8) -> Option<Self> {
-                match code {
-                    $($code => Some(Self::$variant),)*
-                    _ => None,
-                }
-            }
-        }
-    };
-}
-
-sources! {
-    /// What a device sent.
+    /// A message from a device.
     Telemetry = 0, "Telemetry";
     /// A change of a twin's tags or properties.
     TwinChange = 1, "twinChangeEvents";

@@ -29,8 +29,8 @@ impl EventSources {
     }
 }
 
-/// What a new hub tells about itself: nothing, so that its stream has messages of devices only, which is what back
-/// ends take it for. Hubs store what they tell, and those of earlier releases tell of twins and of the registry.
+/// A new hub emits no events of its own, because back ends expect only device messages in its stream. The
+/// setting is stored, and hubs of earlier releases emit twin and registry events.
 impl Default for EventSources {
     fn default() -> Self {
         Self::NONE

@@ -1,45 +1,14 @@
 //! The properties of an event that have a meaning of their own.
 
-macro_rules! system_properties {
-    ($($(#[$doc:meta])* $variant:ident = $code:literal, $name:literal;)*) => {
-        /// A system property that stands in the event, next to the application's own properties.
-        ///
-        /// The code is stored in every record and never reused. What the hub alone vouches for
-        /// (connection device id, generation, authentication method) is not among them.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[repr(u8)]
-        pub enum SystemProperty {
-            $($(#[$doc])* $variant = $code,)*
-        }
+use super::coded_enum::coded_enum;
 
-        impl SystemProperty {
-            pub const ALL: &[Self] = &[$(Self::$variant),*];
+coded_enum! {
+    /// A system property of an event, next to the application's own properties. The properties that only the hub
+    /// vouches for (connection device id, generation, authentication method) are not among them.
+    ///
+    /// Source: IoT Hub developer guide, "Create and read IoT Hub messages".
+    pub enum SystemProperty;
 
-            /// The name on the Event Hubs side.
-            ///
-            /// Source: IoT Hub developer guide, "Create and read IoT Hub messages".
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $name,)*
-                }
-            }
-
-            /// The stored code.
-            pub const fn code(self) -> u8 {
-                self as u8
-            }
-
-            pub const fn from_code(code: u8) -> Option<Self> {
-                match code {
-                    $($code => Some(Self::$variant),)*
-                    _ => None,
-                }
-            }
-        }
-    };
-}
-
-system_properties! {
     /// At most 128 characters.
     MessageId = 1, "message-id";
     CorrelationId = 2, "correlation-id";

@@ -51,7 +51,7 @@ number_type! {
     NodeId(u64)
 }
 number_type! {
-    /// A scale unit: what serves one hub.
+    /// A scale unit: the partitions of one hub.
     UnitId(u16)
 }
 number_type! {
@@ -59,7 +59,7 @@ number_type! {
     PartitionId(u16)
 }
 number_type! {
-    /// How often a node has started. Tells a restarted node from its own ghost.
+    /// How often a node has started. Fences off the node's earlier processes.
     Incarnation(u64)
 }
 number_type! {
@@ -68,8 +68,8 @@ number_type! {
     ConnectionEpoch(u64)
 }
 number_type! {
-    /// Tells an identity from an earlier one with the same id (`generationId`, in decimal).
-    /// Different after delete and re-create.
+    /// Distinguishes an identity from an earlier one with the same id (`generationId`, in decimal). Different
+    /// after delete and re-create.
     Generation(u64)
 }
 

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_host_name_is_refused() {
+    fn an_invalid_host_name_is_refused() {
         assert_eq!(HubName::parse(""), Err(InvalidHubName::Empty));
         assert_eq!(HubName::parse("a..b"), Err(InvalidHubName::EmptyLabel));
         assert_eq!(HubName::parse("a/b"), Err(InvalidHubName::Character('/')));

@@ -17,7 +17,7 @@ pub struct NoNewId {
     pub position: usize,
 }
 
-/// What can connect: a device, or a module of a device. Each has credentials and sessions of its own.
+/// A device, or a module of a device. Each has credentials and sessions of its own.
 ///
 /// The text form is the MQTT client id: `dev` or `dev/mod`. `/` is in no id, so it is unambiguous.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode)]

@@ -2,10 +2,10 @@
 
 use crate::id::NodeId;
 
-/// How a session came to its end.
+/// The reason why a session ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum DetachReason {
-    /// The device said goodbye.
+    /// The device disconnected in an orderly way.
     Clean,
     /// The connection broke.
     Lost,

@@ -37,7 +37,7 @@ fn sample() -> IdentityRecord {
     }
 }
 
-/// What follows the version. A change of these bytes is a new version of the layout, not a new expectation.
+/// The bytes behind the version. A change of these bytes is a new version of the layout, not a new expectation.
 fn golden() -> Vec<u8> {
     let mut golden = Vec::new();
     golden.extend(b"\x04dev1\x01\x03mod"); // identity

@@ -1,4 +1,4 @@
-//! Limits in bytes: by name, so that a limit that comes later has its default in what was written before.
+//! Limits in bytes: by name, so that a limit that comes later has its default in older rows.
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;

@@ -8,7 +8,7 @@ use super::number::Number;
 use super::order::SortValue;
 use super::value::Value;
 
-/// What an aggregate has seen so far. Parts made from different rows, in whatever order, come to the same.
+/// The partial state of an aggregate. Merging parts gives the same result in any order.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub enum Accumulator {
     Count(u64),
@@ -30,7 +30,7 @@ pub struct Total {
 }
 
 impl Accumulator {
-    /// Of no rows.
+    /// An accumulator of no rows.
     pub fn new(function: AggregateFunction) -> Self {
         match function {
             AggregateFunction::Count => Self::Count(0),
@@ -102,7 +102,7 @@ impl Accumulator {
         size_of::<Self>() + more
     }
 
-    /// What it comes to; undefined for a sum, mean, minimum or maximum of nothing.
+    /// The aggregate's value; undefined for a sum, mean, minimum or maximum of nothing.
     pub fn finish(&self) -> SortValue {
         match self {
             Self::Count(count) => whole(i128::from(*count)),
@@ -150,7 +150,7 @@ impl Total {
     }
 }
 
-/// Against the whole text, not only what counts in an order.
+/// Against the whole text, not only the prefix that is sorted by.
 fn is_below(value: &Value<'_>, least: &SortValue) -> bool {
     match (value, least) {
         (Value::Text(text), SortValue::Text(least)) => text.as_ref() < least.as_str(),

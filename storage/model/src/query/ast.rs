@@ -15,9 +15,9 @@ use bincode::{Decode, Encode};
 pub struct Query {
     /// The most rows that are wanted.
     pub top: Option<u64>,
-    /// What of each row.
+    /// The `SELECT` clause.
     pub select: Select,
-    /// Rows of what.
+    /// The collection in the `FROM` clause.
     pub source: Source,
     /// Which rows: those for which this is true.
     pub filter: Option<Expr<Path>>,
@@ -27,7 +27,7 @@ pub struct Query {
     pub order_by: Vec<OrderKey>,
 }
 
-/// What a query shows of each row.
+/// The `SELECT` clause.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Select {
     /// `*`: the twin.
@@ -39,13 +39,13 @@ pub enum Select {
 /// One column.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Item {
-    /// What it shows.
+    /// The expression of a column.
     pub projection: Projection,
     /// `AS name`.
     pub alias: Option<String>,
 }
 
-/// What a column shows.
+/// The expression of a column.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Projection {
     /// The value at a path.
@@ -59,7 +59,7 @@ pub enum Projection {
 pub struct Aggregate {
     /// How it is made.
     pub function: AggregateFunction,
-    /// Of what; absent for `COUNT()` only.
+    /// The argument; absent for `COUNT()` only.
     pub path: Option<Path>,
 }
 
@@ -78,7 +78,7 @@ pub enum AggregateFunction {
     Max,
 }
 
-/// Rows of what.
+/// The collection in the `FROM` clause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum Source {
     /// Twins of devices.

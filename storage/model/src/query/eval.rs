@@ -1,8 +1,8 @@
-//! What an expression comes to on a row.
+//! Evaluates an expression on a row.
 //!
-//! Three truths: an operation on values that it has no meaning for is undefined, and so is what depends
-//! on it. `AND` is false as soon as one side is, `OR` true as soon as one side is; what is no boolean
-//! counts as undefined there. Whoever asks keeps a row for exactly *true*.
+//! The logic has three values: an operation on values that it has no meaning for is undefined, and so is any
+//! that depends on it. `AND` is false as soon as one side is, `OR` true as soon as one side is; a value that
+//! is not a boolean counts as undefined there. A row matches only if its condition is *true*.
 //!
 //! Source: IoT Hub developer guide, query language, "Expressions and conditions".
 

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cancels_out_leaves_nothing_behind() {
+    fn terms_that_cancel_out_leave_nothing_behind() {
         assert_eq!(sum(&[]).value(), 0.0);
         assert_eq!(sum(&[0.1, 0.2]).value(), 0.1 + 0.2);
         assert_eq!(sum(&[1e16, 1.0, -1e16]).value(), 1.0);

@@ -1,4 +1,4 @@
-//! Text into tokens. Trouble becomes a token too, and is told when the parser comes to it.
+//! Splits text into tokens. An error becomes a token too, and is reported when the parser reaches it.
 
 mod literal;
 
@@ -66,7 +66,7 @@ pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
         at += rest.len() - trimmed.len();
         let (kind, taken) = match token(trimmed) {
             Ok(token) => token,
-            Err(Trouble { what, behind }) => {
+            Err(LexError { what, behind }) => {
                 at += behind;
                 (Kind::Bad(what), 0)
             }
@@ -80,20 +80,20 @@ pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
     }
 }
 
-/// What is wrong, and how many bytes behind the token's first one.
-struct Trouble {
+/// A lexical error, and its offset in bytes from the token's start.
+struct LexError {
     what: &'static str,
     behind: usize,
 }
 
-impl Trouble {
+impl LexError {
     fn at(behind: usize, what: &'static str) -> Self {
         Self { what, behind }
     }
 }
 
 /// The token that a text begins with, and its length in bytes.
-fn token(text: &str) -> Result<(Kind<'_>, usize), Trouble> {
+fn token(text: &str) -> Result<(Kind<'_>, usize), LexError> {
     let Some(first) = text.chars().next() else {
         return Ok((Kind::End, 0));
     };
@@ -113,20 +113,20 @@ fn token(text: &str) -> Result<(Kind<'_>, usize), Trouble> {
             .into_iter()
             .find(|symbol| text.starts_with(symbol))
             .map(|symbol| (Kind::Symbol(symbol), symbol.len()))
-            .ok_or(Trouble::at(0, "this character means nothing here")),
+            .ok_or(LexError::at(0, "this character means nothing here")),
     }
 }
 
-/// What stands between `[[` and `]]`; the name may end in a bracket of its own.
-fn raw(rest: &str) -> Result<(Kind<'_>, usize), Trouble> {
+/// Reads the name between `[[` and `]]`; the name may end in a bracket of its own.
+fn raw(rest: &str) -> Result<(Kind<'_>, usize), LexError> {
     let Some(mut end) = rest.find("]]") else {
-        return Err(Trouble::at(0, "this [[ is never closed by ]]"));
+        return Err(LexError::at(0, "this [[ is never closed by ]]"));
     };
     while rest[end..].starts_with("]]]") {
         end += 1;
     }
     if end == 0 {
-        return Err(Trouble::at(2, "a name must stand between [[ and ]]"));
+        return Err(LexError::at(2, "a name must stand between [[ and ]]"));
     }
     Ok((Kind::Raw(&rest[..end]), end + 4))
 }

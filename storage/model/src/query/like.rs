@@ -19,7 +19,7 @@ pub(super) enum InvalidPattern {
 pub struct LikePattern {
     text: String,
     escape: Option<char>,
-    /// What stands between the `%`: one piece more than there are runs of them.
+    /// The pieces between the `%`: one piece more than there are runs of them.
     pieces: Vec<Piece>,
 }
 
@@ -66,7 +66,7 @@ impl LikePattern {
         &self.text
     }
 
-    /// What makes the character behind it stand for itself.
+    /// The escape character, which makes the next character literal.
     pub fn escape(&self) -> Option<char> {
         self.escape
     }
@@ -105,7 +105,7 @@ impl Piece {
         }
     }
 
-    /// The length of what it stands for at the text's beginning.
+    /// The length of the piece's match at the start of the text.
     fn begins(&self, text: &str) -> Option<usize> {
         match self {
             Piece::Text(piece) => text.starts_with(piece.as_str()).then_some(piece.len()),
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_the_escape_stands_for_itself() {
+    fn the_character_after_the_escape_stands_for_itself() {
         let pattern = LikePattern::parse("100!%".into(), Some("!")).unwrap();
         assert!(pattern.matches("100%") && !pattern.matches("1000"));
         let parse = |text: &str, escape| LikePattern::parse(text.into(), Some(escape)).unwrap_err();

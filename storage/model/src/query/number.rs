@@ -1,12 +1,11 @@
-//! Numbers of twins and queries: whole ones and others, compared by what they are worth.
+//! Numbers of twins and queries: whole ones and others, compared by value.
 
 use std::cmp::Ordering;
 use std::fmt;
 
 use bincode::{Decode, Encode};
 
-/// A number. Equality of the type is that of its form (`1` is not `1.0`); what queries compare is
-/// [`Number::compare`].
+/// A number. Equality of the type is that of its form (`1` is not `1.0`); queries use [`Number::compare`].
 #[derive(Debug, Clone, Copy, PartialEq, Encode, Decode)]
 pub enum Number {
     /// A whole number.
@@ -16,7 +15,7 @@ pub enum Number {
 }
 
 impl Number {
-    /// `None` for what is not finite.
+    /// `None` for infinities and NaN.
     pub fn from_f64(value: f64) -> Option<Self> {
         value.is_finite().then_some(Self::Float(value))
     }
@@ -159,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_finite_result_has_none() {
+    fn an_operation_without_a_finite_result_has_none() {
         assert_eq!(INT(1).divide(INT(0)), None);
         assert_eq!(INT(1).remainder(INT(0)), None);
         assert_eq!(FLOAT(f64::MAX).multiply(INT(2)), None);

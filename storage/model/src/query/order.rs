@@ -134,7 +134,7 @@ impl PartialEq for SortValue {
 
 impl Eq for SortValue {}
 
-/// As JSON; what is undefined, an array or an object has no form and is null.
+/// Serializes as JSON; undefined values, arrays and objects become null.
 impl Serialize for SortValue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {

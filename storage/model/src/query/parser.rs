@@ -1,12 +1,10 @@
-//! Tokens into a tree, by recursive descent. The first character that can't be is told.
+//! A recursive-descent parser. It reports the first invalid character.
 
 mod check;
 mod expression;
 mod names;
 mod primary;
 mod select;
-
-pub(super) use check::column;
 
 use super::ast::{Query, Source};
 use super::error::QueryError;
@@ -28,7 +26,7 @@ pub(super) struct Parser<'t> {
     spellings: Vec<Spelling>,
 }
 
-/// A name as the hub spells it, in the place of what was written.
+/// The canonical spelling of a name, and the place where the query spells it otherwise.
 struct Spelling {
     /// Where it begins, in bytes.
     at: usize,
@@ -138,7 +136,7 @@ impl<'t> Parser<'t> {
         QueryError::at(self.text, at, message)
     }
 
-    /// The current token is not what must stand here.
+    /// The error for an unexpected token.
     fn expected<T>(&self, what: &str) -> Parsed<T> {
         let found = match self.kind() {
             Kind::Bad(trouble) => return Err(self.error(self.at(), *trouble)),

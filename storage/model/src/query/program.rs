@@ -22,13 +22,13 @@ pub struct Program {
     pub top: Option<u64>,
     pub output: Output,
     pub order: Vec<SortKey>,
-    /// What a row must equal to be in the answer: terms of a top-level `AND`.
+    /// The equalities that every matching row satisfies: terms of a top-level `AND`.
     pub equalities: Vec<Equality>,
     filter: Option<Expr<Slot>>,
     lookups: Vec<Lookup>,
 }
 
-/// What the answer is made of.
+/// The shape of a query's result.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Output {
     /// Whole twins.
@@ -64,7 +64,7 @@ pub struct SortKey {
     pub descending: bool,
 }
 
-/// What is compared.
+/// The value that a sort key compares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SortTerm {
     Row(Slot),
@@ -79,12 +79,12 @@ pub struct Equality {
 }
 
 impl Program {
-    /// What slots stand for, by their numbers.
+    /// The paths of all slots, by slot number.
     pub fn lookups(&self) -> &[Lookup] {
         &self.lookups
     }
 
-    /// What a slot stands for.
+    /// The path of a slot.
     pub fn lookup(&self, slot: Slot) -> &Lookup {
         self.lookups.get(slot.0).unwrap_or(&Lookup::Nothing)
     }
@@ -94,7 +94,7 @@ impl Program {
         self.filter.is_some()
     }
 
-    /// Whether a property must have one of some values, as few twins do as a rule: what indexes are for.
+    /// Whether the condition restricts a property to listed values, so that an index could serve it.
     pub fn asks_for_values(&self) -> bool {
         let mut slots = self.equalities.iter().map(|equality| equality.slot);
         slots.any(|slot| self.lookup(slot).is_property())
@@ -118,8 +118,8 @@ impl Program {
         Some(devices)
     }
 
-    /// Whether the twin of an identity that nobody has written to can be in the answer: not if the
-    /// condition looks at properties only and does not hold where there are none.
+    /// Whether a twin that was never written can be in the answer: not if the condition looks at properties
+    /// only and does not hold where there are none.
     pub fn may_keep_new_twins(&self) -> bool {
         let mut properties_only = true;
         if let Some(filter) = &self.filter {

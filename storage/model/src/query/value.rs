@@ -1,4 +1,4 @@
-//! What expressions come to.
+//! The values of expressions.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -26,7 +26,7 @@ pub enum Value<'v> {
     Object,
 }
 
-/// What is in a list.
+/// The elements of a list.
 #[derive(Debug, Clone)]
 pub enum Elements<'v> {
     /// Of a twin, read where they lie.

@@ -1,32 +1,15 @@
-//! What senders are told about the outcomes of their messages.
+//! Feedback to senders about the outcomes of their messages.
 
-use super::{Lock, LockLost, Settlement};
+use super::{FeedbackStatus, Lock, LockLost, Settlement};
 use crate::id::{Generation, Identity};
 use crate::time::Timestamp;
-
-/// The outcome of a message.
-///
-/// Source: IoT Hub developer guide, cloud-to-device messages, message feedback, `statusCode`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
-pub enum FeedbackStatus {
-    /// The device completed it.
-    Success,
-    /// Its time ran out.
-    Expired,
-    /// It was abandoned as often as a message may be.
-    DeliveryCountExceeded,
-    /// The device rejected it.
-    Rejected,
-    /// A back end purged the queue.
-    Purged,
-}
 
 /// The outcome of one message whose sender asked for it.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct FeedbackRecord {
     /// The message's own id, if its sender gave it one.
     pub original_message_id: Option<String>,
-    /// Whose message it was.
+    /// The message's addressee.
     pub identity: Identity,
     /// The generation of the identity that it was sent to.
     pub generation: Generation,
@@ -40,7 +23,7 @@ pub struct FeedbackRecord {
 pub struct FeedbackBatch {
     /// When it was put together.
     pub at: Timestamp,
-    /// When it is dropped if nobody has completed it.
+    /// When the batch is dropped unless it was completed.
     pub expires_at: Timestamp,
     /// How often it was abandoned.
     pub delivery_count: u8,
@@ -48,7 +31,7 @@ pub struct FeedbackBatch {
     pub records: Vec<FeedbackRecord>,
 }
 
-/// What becomes of a settled batch.
+/// The result of settling a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BatchFate {
     /// It waits again.
@@ -57,34 +40,13 @@ pub enum BatchFate {
     Dropped,
 }
 
-impl FeedbackStatus {
-    pub const ALL: [Self; 5] = [
-        Self::Success,
-        Self::Expired,
-        Self::DeliveryCountExceeded,
-        Self::Rejected,
-        Self::Purged,
-    ];
-
-    /// `statusCode` of a record.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Success => "Success",
-            Self::Expired => "Expired",
-            Self::DeliveryCountExceeded => "DeliveryCountExceeded",
-            Self::Rejected => "Rejected",
-            Self::Purged => "Purged",
-        }
-    }
-}
-
 impl FeedbackBatch {
     /// Whether a receiver may take it now.
     pub fn is_available(&self, at: Timestamp) -> bool {
         at < self.expires_at && self.lock.is_none_or(|lock| !lock.is_valid(at))
     }
 
-    /// Takes the receiver's word for it. An abandoned batch waits again until it was abandoned
+    /// Applies the receiver's settlement. An abandoned batch waits again until it was abandoned
     /// `max_deliveries` times; a rejected one is gone like a completed one.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Who holds a message, and until when.
+//! A receiver's lock on a message.
 
 use super::LockToken;
 use crate::id::ConnectionEpoch;
@@ -7,7 +7,7 @@ use crate::time::Timestamp;
 /// A receiver's hold on a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Lock {
-    /// What the receiver settles it with.
+    /// The token with which the receiver settles the message.
     pub token: LockToken,
     /// The first moment at which the lock is no longer valid.
     pub until: Timestamp,
@@ -21,8 +21,8 @@ impl Lock {
         at < self.until
     }
 
-    /// Whether it keeps the message from other receivers. A session that is over holds nothing back:
-    /// what it did not settle goes to the next one at once. `current` is the device's session.
+    /// Whether it keeps the message from other receivers. Locks end with their session, so unsettled messages
+    /// go to the next session at once. `current` is the device's session.
     pub fn holds(&self, at: Timestamp, current: Option<ConnectionEpoch>) -> bool {
         let is_present = self.receiver == ConnectionEpoch(0) || current == Some(self.receiver);
         self.is_valid(at) && is_present

@@ -10,8 +10,9 @@ use thiserror::Error;
 #[error("a lock token is a uuid")]
 pub struct InvalidLockToken;
 
-/// The name of one lock on one message: a UUID of version 8 (RFC 9562, 5.8), which holds the place of
-/// what is locked, so that it is found without an index, and 62 bits that tell the lock from others.
+/// The name of one lock on one message: a UUID of version 8 (RFC 9562, 5.8), which holds the sequence number
+/// of the locked item, so that it is found without an index, and 62 bits that distinguish the lock from
+/// others.
 ///
 /// ```text
 /// byte  0..6   u48  sequence number of what is locked
@@ -32,7 +33,7 @@ const VARIANT: u64 = 1 << 63;
 const GROUPS: [usize; 5] = [8, 4, 4, 4, 12];
 
 impl LockToken {
-    /// The token of a lock on what stands at `sequence`; `seed` is random. The low 48 bits of the
+    /// The token of a lock on the item at `sequence`; `seed` is random. The low 48 bits of the
     /// sequence, 12 of the tag and 62 of the seed are kept.
     pub const fn new(sequence: u64, tag: u16, seed: u64) -> Self {
         let high = sequence << (64 - SEQUENCE_BITS) | (VERSION | tag & TAG_MASK) as u64;
@@ -40,7 +41,7 @@ impl LockToken {
         Self(((high as u128) << 64 | low as u128).to_be_bytes())
     }
 
-    /// The place of what is locked.
+    /// The sequence number of the locked message or batch.
     pub const fn sequence(self) -> u64 {
         (u128::from_be_bytes(self.0) >> (128 - SEQUENCE_BITS)) as u64
     }
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_uuid_is_refused() {
+    fn an_invalid_uuid_is_refused() {
         for text in [
             "",
             "\"",

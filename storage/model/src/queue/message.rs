@@ -7,7 +7,7 @@ use super::{
 use crate::id::{ConnectionEpoch, Generation, Identity};
 use crate::time::Timestamp;
 
-/// What the hub keeps of a message beside its content, which never changes.
+/// The delivery state of a message. Its immutable content is stored separately.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct QueuedMessage {
     /// The generation of the identity that it was sent to.
@@ -19,15 +19,15 @@ pub struct QueuedMessage {
     pub delivery_count: u8,
     /// For which outcomes its sender wants feedback...
     pub acknowledge: Acknowledge,
-    /// ...and by what name the sender knows it.
+    /// ...and the sender's id for it.
     pub message_id: Option<String>,
     /// Whether a receiver had it before: another delivery repeats it.
     pub was_delivered: bool,
-    /// Who holds it; a lock that has lapsed stays here until the next one.
+    /// The latest lock; a lock that has lapsed stays here until the next one.
     pub lock: Option<Lock>,
 }
 
-/// What a receiver that asks for messages finds.
+/// Whether a message can be delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Availability {
     /// It may have it.
@@ -39,8 +39,8 @@ pub enum Availability {
 }
 
 impl QueuedMessage {
-    /// How it stands at a moment. A message that is held does not expire: whoever completes it in
-    /// time has processed it. `current` is the device's session, if it has one.
+    /// The message's availability at a moment. A message that is held does not expire: a receiver that
+    /// completes it in time has processed it. `current` is the device's session, if it has one.
     pub fn availability(&self, at: Timestamp, current: Option<ConnectionEpoch>) -> Availability {
         if self.lock.is_some_and(|lock| lock.holds(at, current)) {
             Availability::Held
@@ -51,14 +51,14 @@ impl QueuedMessage {
         }
     }
 
-    /// Gives it to a receiver. Tells whether one had it before.
+    /// Locks the message for a receiver. Returns whether it was delivered before.
     pub fn hand_out(&mut self, lock: Lock) -> bool {
         self.lock = Some(lock);
         std::mem::replace(&mut self.was_delivered, true)
     }
 
-    /// Takes the receiver's word for it. A receiver whose lock has not lapsed is heard, also when the
-    /// session that it received it in is over, as long as nobody else holds the message.
+    /// Applies the receiver's settlement. A lock that has not lapsed is honoured even after its session has
+    /// ended, unless another receiver holds the message.
     ///
     /// # Errors
     /// [`LockLost`] when the receiver does not hold it; nothing has changed then.

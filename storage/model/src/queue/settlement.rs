@@ -1,10 +1,10 @@
-//! What a receiver says about a message, and what that comes to.
+//! Settlements of messages and their results.
 
 use thiserror::Error;
 
 use super::DeadLetterReason;
 
-/// What a receiver says about a message that it holds.
+/// A receiver's disposition of a message that it holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum Settlement {
     /// It is done with.
@@ -15,7 +15,7 @@ pub enum Settlement {
     Reject,
 }
 
-/// What became of a settled message.
+/// The result of settling a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum Fate {
     /// It has left the queue.

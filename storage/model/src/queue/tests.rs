@@ -309,7 +309,7 @@ fn a_batch_of_feedback_is_given_up_when_it_was_abandoned_too_often() {
     assert_eq!(done, Ok(BatchFate::Dropped));
 }
 
-/// What may happen to a message.
+/// An operation on a message.
 #[derive(Debug, Clone, Copy)]
 enum Step {
     Wait(u8),

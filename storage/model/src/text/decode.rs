@@ -3,7 +3,7 @@
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use thiserror::Error;
 
-/// Bytes that tell an encoding: two characters of UTF-16.
+/// Bytes needed to detect an encoding: two characters of UTF-16.
 const HEAD_BYTES: usize = 4;
 
 /// Why bytes are not text that can be read. Lines are counted from 1.
@@ -32,7 +32,7 @@ pub enum InvalidText {
 /// byte order marks at the begin, and zero bytes that fill up a block at the end, are left out.
 #[derive(Debug, Default)]
 pub struct Decoder {
-    /// The first bytes, until there are enough to tell the encoding.
+    /// The first bytes, until there are enough to detect the encoding.
     head: Vec<u8>,
     begun: Option<Begun>,
 }
@@ -53,7 +53,7 @@ struct Begun {
 /// The text of bytes that are there as a whole.
 ///
 /// # Errors
-/// They are no text, or in an encoding that cannot be told.
+/// The bytes are not text, or their encoding cannot be detected.
 pub fn decode(bytes: &[u8]) -> Result<String, InvalidText> {
     let (mut decoder, mut text) = (Decoder::default(), String::new());
     decoder.push(bytes, &mut text)?;
@@ -79,7 +79,7 @@ impl Decoder {
         self.begin(false, out)
     }
 
-    /// Appends what the end of the bytes makes certain.
+    /// Appends the buffered rest at the end of the input.
     ///
     /// # Errors
     /// The last character is not whole, or as for [`decode`].
@@ -149,7 +149,7 @@ impl Begun {
         Ok(())
     }
 
-    /// Takes marks, padding and carriage returns out of what was appended, and counts its lines.
+    /// Takes marks, padding and carriage returns out of the appended text, and counts its lines.
     fn tidy(&mut self, from: usize, out: &mut String) {
         let new = &out[from..];
         let marked = self.at_start && new.starts_with('\u{feff}');

@@ -23,7 +23,7 @@ use state::State;
 use table::Table;
 use value::{Broken, on_one_line, value};
 
-/// A document that does not end within so many bytes is none.
+/// The size limit of one document, in bytes.
 const MAX_DOCUMENT_BYTES: usize = 16 << 20;
 
 /// A document of more bytes is long.
@@ -37,7 +37,7 @@ pub struct Document {
     pub text: String,
 }
 
-/// What comes next in the text.
+/// The next item of the text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found {
     Document(Document),
@@ -68,7 +68,7 @@ pub enum Unreadable {
 pub struct Documents {
     cursor: Cursor,
     ended: bool,
-    /// So many unread bytes are needed before another look makes sense.
+    /// The number of unread bytes needed before parsing is tried again.
     wanted: usize,
     form: Form,
     /// Something was found.
@@ -147,7 +147,7 @@ impl Documents {
         !self.spread
     }
 
-    /// What else was in the text and is no device: names of its parts.
+    /// The names of the text's parts that were skipped because they are not devices.
     pub fn passed_over(&self) -> &[String] {
         match &self.form {
             Form::State(state) => state.passed_over(),
@@ -228,7 +228,7 @@ impl Documents {
         }
     }
 
-    /// At the end of the text: tells of a list that goes on.
+    /// Reports a list that is still open at the end of the text.
     fn unclosed(&mut self, list: Option<u64>) -> Option<Found> {
         let line = list.filter(|_| self.ended)?;
         self.form = Form::Loose;
@@ -301,7 +301,7 @@ impl Documents {
         Found::Document(Document { line, text })
     }
 
-    /// Goes on behind what is no document.
+    /// Skips text that is not a document.
     fn lose(&mut self, fault: InvalidDocument) -> Found {
         self.form = Form::Lost {
             indent: self.cursor.column(),
@@ -320,7 +320,7 @@ impl Documents {
         };
         let start = header.trim_start().to_ascii_lowercase();
         if start.starts_with("sep=") || start.starts_with("#type ") {
-            // For spreadsheets, what stands between cells; or what PowerShell calls a row. The header follows.
+            // A spreadsheet's separator line, or PowerShell's type line. The header follows.
             let bytes = header.len();
             self.cursor.advance(bytes);
             return self.next_loose();
@@ -382,7 +382,7 @@ impl Documents {
                 Ok(read) => read,
                 Err(Broken::Unfinished(_)) if !ended => return None,
                 Err(Broken::Unfinished(fault) | Broken::Wrong(fault)) => {
-                    // Where the next part begins cannot be told.
+                    // The start of the next part is unknown.
                     state.give_up();
                     self.cursor.advance(all);
                     return Some(Found::Fault(fault));
@@ -398,7 +398,7 @@ impl Documents {
     }
 }
 
-/// What may stand between documents.
+/// Whether a character may separate documents.
 fn is_between(character: char) -> bool {
     is_blank(character) || matches!(character, ',' | ';')
 }

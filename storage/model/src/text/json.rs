@@ -1,4 +1,4 @@
-//! One JSON document as it was typed, pasted or saved, and what is wrong with one that is none.
+//! Parses one JSON document as it was typed, pasted or saved, and explains why an invalid one is invalid.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use super::paste::{is_blank, tidy};
 
-/// What keeps a text from being JSON.
+/// The reason why a text is not JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NotJson {
     #[error("there is nothing in it")]
@@ -78,9 +78,9 @@ fn one(text: &str) -> Result<Box<RawValue>, InvalidDocument> {
     serde_json::from_str(text).map_err(|error| invalid(text, 1, &error))
 }
 
-/// Takes the quotes off a cell that begins `text`, as spreadsheets save one with quotes in it; gives what
-/// follows it, too. `None` when it does not begin so, or does not end: unless the text has `ended`, another quote may
-/// follow the last one.
+/// Takes the quotes off a cell that begins `text`, as spreadsheets save one with quotes in it; returns the
+/// remaining text, too. `None` when it does not begin so, or does not end: unless the text has `ended`,
+/// another quote may follow the last one.
 pub(super) fn undoubled(text: &str, ended: bool) -> Option<(Cow<'_, str>, &str)> {
     let inner = text.strip_prefix('"')?;
     let mut from = 0;
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_place() {
+    fn an_error_is_named_with_its_place() {
         for (text, place, cause) in [
             ("", (1, 1), NotJson::Empty),
             ("\u{feff} \n", (1, 1), NotJson::Empty),

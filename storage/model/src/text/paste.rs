@@ -11,8 +11,8 @@ const QUOTES: [(char, char); 7] = [
     ('«', '»'),
 ];
 
-/// The value without what came with it: white space and invisible characters on both sides, and
-/// quotes around the whole of it. What stands inside stays.
+/// Strips white space, invisible characters and enclosing quotes from both ends of a pasted value. Its inside
+/// is unchanged.
 ///
 /// ```
 /// # use roost_model::text::tidy;
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_surrounds_a_pasted_value_comes_off() {
+    fn quotes_and_blanks_around_a_pasted_value_come_off() {
         for pasted in [
             "a=b;c",
             " a=b;c\r\n",
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_inside_a_value_stays() {
+    fn the_inside_of_a_value_stays() {
         for value in ["a \"b\" c", "\"a", "a'", "\"", "a\u{200e}b", ""] {
             assert_eq!(tidy(value), value);
         }

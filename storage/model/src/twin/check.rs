@@ -16,7 +16,7 @@ pub(super) enum Place {
     Array,
 }
 
-/// Checks lengths, text, order of keys and what must not be in this place, all the way down.
+/// Checks lengths, text, the order of keys and the kinds of values allowed in this place, recursively.
 pub(super) fn object(body: &[u8], place: Place) -> Result<(), Malformed> {
     entries(body, place, 1)
 }

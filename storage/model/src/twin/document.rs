@@ -50,7 +50,7 @@ impl TwinSection {
 /// A twin, read where its bytes lie.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TwinRef<'a> {
-    /// Changes with tags and desired properties; what the device reports leaves it alone.
+    /// Changes with tags and desired properties, but not with reported properties.
     pub etag: ETag,
     /// Counts changes of anything in the twin.
     pub version: u64,
@@ -131,7 +131,7 @@ impl<'a> TwinRef<'a> {
         reported: ObjectRef::EMPTY,
     };
 
-    /// Reads the counters and finds the sections; what is in them is not looked at.
+    /// Reads the counters and locates the sections without decoding them.
     ///
     /// # Errors
     /// Bytes of another version, cut off, or with others behind them.

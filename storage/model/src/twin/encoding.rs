@@ -1,7 +1,7 @@
 //! Bytes of nodes; the layout is drawn in [`super`].
 
+use super::stamp::Stamp;
 use super::value::{Object, Value};
-use super::view::Stamp;
 use crate::event::varint;
 use crate::time::Timestamp;
 
@@ -28,7 +28,7 @@ pub(super) struct Malformed;
 pub(super) struct Node<'a> {
     pub(super) kind: u8,
     pub(super) stamp: Option<Stamp>,
-    /// All behind kind and stamp: what is copied when only the stamp changes.
+    /// The bytes behind kind and stamp, which are copied when only the stamp changes.
     pub(super) rest: &'a [u8],
     /// The value itself, without its length.
     pub(super) payload: &'a [u8],
@@ -135,7 +135,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// What was read between two moments of a cursor.
+/// The bytes between two positions of a cursor.
 fn consumed<'a>(before: &'a [u8], after: &[u8]) -> &'a [u8] {
     before
         .get(..before.len().saturating_sub(after.len()))
@@ -174,7 +174,7 @@ pub(super) fn put_key(out: &mut Vec<u8>, key: &[u8]) {
     out.extend_from_slice(key);
 }
 
-/// Writes the length of what `fill` appends in front of it.
+/// Writes the bytes that `fill` appends, prefixed with their length.
 ///
 /// # Panics
 ///

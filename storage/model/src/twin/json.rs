@@ -3,7 +3,8 @@
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 
 use super::patch::Patch;
-use super::view::{ArrayRef, Entry, ObjectRef, Stamp, ValueRef};
+use super::stamp::Stamp;
+use super::view::{ArrayRef, Entry, ObjectRef, ValueRef};
 use crate::time::Timestamp;
 
 mod device;
@@ -17,7 +18,7 @@ pub use notice::{ChangeNotice, DesiredNotice};
 /// How `$lastUpdated` says that a section was never written.
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
-/// A section with what the hub adds: `$metadata`, if wanted, and `$version`.
+/// A section with its system members: `$metadata`, if wanted, and `$version`.
 #[derive(Debug, Clone, Copy)]
 pub struct SectionJson<'a> {
     pub object: ObjectRef<'a>,
@@ -84,7 +85,7 @@ fn put_properties<M: SerializeMap>(map: &mut M, object: ObjectRef<'_>) -> Result
     Ok(())
 }
 
-/// `$metadata` of a section, or the part of it that tells of one property and of what is in that.
+/// `$metadata` of a section, or of one property and its members.
 #[derive(Debug, Clone, Copy)]
 pub struct Metadata<'a> {
     stamp: Option<Stamp>,
@@ -100,7 +101,7 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    /// The part that tells of the property at a path; `None` where there is no such property.
+    /// The metadata of the property at a path; `None` where there is no such property.
     pub fn at<'p>(self, path: impl IntoIterator<Item = &'p str>) -> Option<Self> {
         path.into_iter().try_fold(self, |outer, key| {
             let entry = outer.inner?.entry(key)?;

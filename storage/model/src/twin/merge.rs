@@ -1,12 +1,12 @@
 //! Merging, from encoded bytes to encoded bytes (RFC 7396).
 
 use super::encoding::{Cursor, Malformed, NULL, OBJECT, RawEntry, put_block, put_head, put_key};
-use super::view::Stamp;
+use super::stamp::Stamp;
 
 /// Appends the object that `old` (a section's entries) becomes by `patch` (a patch's entries).
 ///
-/// What changes gets the stamp, and so do the objects around it; what does not is copied as it is.
-/// The depth of recursion is that of the patch.
+/// Changed properties and their enclosing objects get the stamp; the others are copied. The depth of
+/// recursion is that of the patch.
 pub(super) fn object(
     out: &mut Vec<u8>,
     old: &[u8],

@@ -1,4 +1,4 @@
-//! What is to change in a section.
+//! A patch of a twin's section.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use super::value::Object;
 use super::view::ObjectRef;
 use crate::limits::Limits;
 
-/// What the hub itself writes into the root of a section; ignored when a client sends it.
+/// The keys that the hub itself writes into the root of a section; ignored when a client sends it.
 pub(super) const HUB_KEYS: [&str; 2] = ["$version", "$metadata"];
 
 /// A JSON merge patch of a section (RFC 7396), encoded and checked: objects merge, other values
@@ -62,7 +62,7 @@ impl Patch {
         Ok(bytes.into())
     }
 
-    /// The same without nulls: what a section is when it is replaced by this.
+    /// The patch without nulls: the content of a section that it replaces.
     pub(super) fn stripped(&self) -> Result<Self, Malformed> {
         let mut bytes = Vec::with_capacity(self.bytes.len());
         merge::object(&mut bytes, &[], self.body()?, None)?;
@@ -76,7 +76,7 @@ impl Patch {
         Ok(bytes.into())
     }
 
-    /// What it says, to be read where it lies.
+    /// A zero-copy view of the patch.
     pub fn view(&self) -> ObjectRef<'_> {
         let body = self.body().unwrap_or_default();
         ObjectRef { body, stamp: None }

@@ -8,8 +8,9 @@ use super::check::{self, Place};
 use super::encoding::{Cursor, Malformed, OBJECT, put_block, put_head, put_key, put_value_stamped};
 use super::patch::{HUB_KEYS, Patch};
 use super::rules::{self, TwinViolation};
+use super::stamp::Stamp;
 use super::value::{Object, Value};
-use super::view::{ObjectRef, Stamp};
+use super::view::ObjectRef;
 use crate::limits::Limits;
 use crate::time::Timestamp;
 
@@ -23,9 +24,8 @@ pub struct StoredSection {
 }
 
 impl StoredSection {
-    /// Reads an exported section. None when it does not say when it was changed: then it is to replace
-    /// what is there like any other. Properties that lack a moment of their own have that of what they
-    /// are in.
+    /// Reads an exported section. `None` when it has no timestamp: it is an ordinary replacement then.
+    /// Properties without a timestamp inherit that of their parent.
     ///
     /// # Errors
     /// The first offence against a limit or rule.
@@ -75,7 +75,7 @@ impl StoredSection {
         self.bytes.len()
     }
 
-    /// What those who watch are told: all of it.
+    /// The patch for change notifications: the whole section.
     pub(super) fn notice(&self) -> Result<Patch, Malformed> {
         Patch::whole(self.view())
     }

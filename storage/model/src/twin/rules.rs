@@ -1,4 +1,4 @@
-//! What may stand in a twin.
+//! The rules for keys and values in a twin.
 //!
 //! Source: IoT Hub developer guide, "Understand and use device twins", tags and properties format.
 
@@ -123,7 +123,7 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// C0 and C1 control characters, and what paths are made of.
+/// C0 and C1 control characters, and the characters reserved for paths.
 fn is_forbidden(char: char) -> bool {
     char.is_control() || matches!(char, '.' | '$' | ' ')
 }

@@ -17,7 +17,7 @@ pub(super) fn of(object: ObjectRef<'_>) -> usize {
         .sum()
 }
 
-/// Whether a section is larger than `limit`. Small ones are told by their encoded length alone.
+/// Whether a section is larger than `limit`. For small ones the encoded length decides.
 pub(super) fn exceeds(object: ObjectRef<'_>, limit: usize) -> bool {
     object.body.len().saturating_mul(MOST_PER_BYTE) > limit && of(object) > limit
 }

@@ -94,7 +94,7 @@ fn a_path_is_read_where_it_lies() {
 }
 
 #[test]
-fn what_changes_is_stamped_with_everything_around_it_and_the_rest_is_not() {
+fn a_changed_property_is_stamped_with_everything_around_it_and_the_rest_is_not() {
     let bytes = after(&[
         desired(merge(r#"{"o":{"a":1,"b":2},"p":3}"#)),
         desired(merge(r#"{"o":{"a":9}}"#)),
@@ -236,7 +236,7 @@ fn control_characters_in_texts_do_not_count() {
 }
 
 #[test]
-fn what_counts_for_nothing_cannot_grow_without_end() {
+fn content_that_counts_for_nothing_cannot_grow_without_end() {
     let many = format!(r#"{{"k":[{}[]]}}"#, "[],".repeat(40_000));
     let update = |key: &str| TwinUpdate {
         reported: merge(&many.replace('k', key)),
@@ -261,7 +261,7 @@ fn what_counts_for_nothing_cannot_grow_without_end() {
 }
 
 #[test]
-fn what_the_hub_adds_to_a_section_is_ignored_when_it_comes_back() {
+fn system_members_of_a_section_are_ignored_when_they_come_back() {
     let sent_back = patch(r#"{"$metadata":{"$lastUpdated":"x"},"$version":7,"a":1}"#);
     assert_eq!(sent_back, patch(r#"{"a":1}"#));
     assert!(patch("{}").is_empty());

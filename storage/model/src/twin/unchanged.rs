@@ -1,4 +1,4 @@
-//! What an exported twin would not change.
+//! Detects the sections that importing an exported twin would not change.
 
 use super::document::TwinRef;
 use super::update::{SectionChange, TwinUpdate};
@@ -11,10 +11,12 @@ impl TwinUpdate {
         properties.any(|change| matches!(change, SectionChange::Restore(_)))
     }
 
-    /// Leaves out the sections of an exported twin that `twin` has as they were exported. They would count as changed
-    /// otherwise, and devices and back ends would be told of a new `$version` with nothing new in it.
+    /// Leaves out the sections of an exported twin that `twin` has as they were exported. They would count as
+    /// changed otherwise, and devices and back ends would be notified of a new `$version` with nothing new in
+    /// it.
     ///
-    /// An update that is not of an exported twin stays as it is: whoever writes a section counts its version up.
+    /// An update that is not of an exported twin stays as it is: every ordinary write increments the
+    /// section's version.
     pub fn leave_out_unchanged(&mut self, twin: &TwinRef<'_>) {
         if !self.is_of_export() {
             return;

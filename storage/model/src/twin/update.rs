@@ -10,7 +10,8 @@ use super::merge;
 use super::patch::Patch;
 use super::restore::StoredSection;
 use super::size;
-use super::view::{ObjectRef, Stamp};
+use super::stamp::Stamp;
+use super::view::ObjectRef;
 use crate::limits::Limits;
 use crate::time::Timestamp;
 
@@ -19,14 +20,14 @@ use crate::time::Timestamp;
 /// count for nothing, and one device could fill its partition with them.
 const MOST_STORED: usize = 16;
 
-/// What is to become of a section.
+/// A change of one section.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum SectionChange {
     /// Merge this into it.
     Merge(Patch),
     /// It becomes this; nulls are left out.
     Replace(Patch),
-    /// Nothing is left of it. Those who watch are told every property that goes.
+    /// Empties the section. Notifications list every removed property.
     Clear,
     /// It becomes what it was when it was exported, with the moments of its changes. Its `$version` is
     /// that of the export, unless the twin is further already.
@@ -79,7 +80,7 @@ pub struct TwinTooLarge {
     pub limit: u32,
 }
 
-/// Why an update came to nothing.
+/// The reason why an update failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum TwinUpdateError {
     #[error(transparent)]
@@ -89,18 +90,18 @@ pub enum TwinUpdateError {
     Invalid(#[from] InvalidTwin),
 }
 
-/// What an update did.
+/// The result of an update.
 #[derive(Debug, Clone, PartialEq)]
 pub struct UpdatedTwin<'p> {
     /// The twin's new bytes.
     pub bytes: Vec<u8>,
-    /// What those who watch are told: the patch that was merged, or the whole new section, or nulls
-    /// for what was cleared. None for a section that was not touched.
+    /// The change for notifications: the patch that was merged, or the whole new section, or nulls for
+    /// cleared properties. None for a section that was not touched.
     pub tags: Option<Cow<'p, Patch>>,
     pub desired: Option<Cow<'p, Patch>>,
     pub reported: Option<Cow<'p, Patch>>,
-    /// What the device is told of the desired properties, unless it is the same: when they were replaced, it
-    /// has to hear what is gone.
+    /// The device's notification of the desired properties, where it differs: after a replacement it includes
+    /// the removed ones.
     pub replaced: Option<Patch>,
 }
 
@@ -122,8 +123,9 @@ impl TwinUpdate {
         self.write(&TwinRef::NEW, true, at, limits)
     }
 
-    /// What `old` becomes. A section that is touched counts its `$version` up by one, whether its
-    /// properties differ afterwards or not; one that is restored may go further. Times never go back inside a section.
+    /// Applies the update to `old`. A section that is touched counts its `$version` up by one, whether its
+    /// properties differ afterwards or not; one that is restored may go further. Times never go back inside a
+    /// section.
     ///
     /// # Errors
     /// A section that would become too large; damaged bytes.

@@ -1,22 +1,13 @@
 //! Reading encoded values where they lie.
 //!
-//! Bytes that are damaged read as absent here. Whoever must notice damage checks first:
+//! Bytes that are damaged read as absent here. Callers that must detect damage first call
 //! [`super::TwinRef::check`].
 
 use super::encoding::{
     ARRAY, Cursor, DOUBLE, FALSE, INTEGER, NULL, Node, OBJECT, TEXT, TRUE, double, integer,
 };
+use super::stamp::Stamp;
 use super::value::{Object, Value};
-use crate::time::Timestamp;
-
-/// When a property was last changed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
-    /// `$lastUpdated`.
-    pub at: Timestamp,
-    /// `$lastUpdatedVersion`: the section's `$version` after that change. Of desired properties only.
-    pub version: Option<u64>,
-}
 
 /// A value inside encoded bytes.
 #[derive(Debug, Clone, Copy)]

@@ -1,5 +1,7 @@
 //! A registered certificate authority.
 
+pub(super) mod revocation;
+
 use thiserror::Error;
 use x509_parser::oid_registry::{OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA};
 use x509_parser::x509::X509Version;
@@ -31,8 +33,8 @@ pub enum InvalidAuthority {
     NotSigned,
 }
 
-/// A certificate authority of a hub: devices with certificates below it may connect once somebody has
-/// proven that its key is theirs.
+/// A certificate authority of a hub: devices with certificates below it may connect after a proof of
+/// possession of its key.
 ///
 /// Source: IoT Hub developer guide, "Authenticate identities with X.509 certificates".
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -80,8 +82,8 @@ impl CertificateAuthority {
         })
     }
 
-    /// Whether this is another certificate for the name and key that `before` has: what the key has signed
-    /// holds on.
+    /// Whether this is another certificate for the name and key that `before` has: the key's signatures stay
+    /// valid.
     pub fn renews(&self, before: &Self) -> bool {
         let (Ok(new), Ok(old)) = (parse(&self.certificate), parse(&before.certificate)) else {
             return false;
@@ -93,7 +95,7 @@ impl CertificateAuthority {
     /// Checks a proof of possession that came with others, such as the authority's own certificate.
     ///
     /// # Errors
-    /// What [`Self::check_proof`] says of the first, when none of them is one.
+    /// The error of [`Self::check_proof`] for the first certificate, when none is a proof.
     pub fn check_proof_among(
         &self,
         certificates: &[Vec<u8>],
@@ -129,8 +131,8 @@ impl CertificateAuthority {
     }
 }
 
-/// Whether a certificate has the key of an authority, or is signed with it. Who holds its key can then sign wherever the
-/// authority is trusted.
+/// Whether a certificate has the key of an authority, or is signed with it. The holder of its key can then
+/// sign wherever the authority is trusted.
 pub fn is_within_authority(certificate: &[u8], authority: &[u8]) -> bool {
     let (Ok(certificate), Ok(authority)) = (parse(certificate), parse(authority)) else {
         return false;
@@ -217,7 +219,7 @@ mod tests {
             authority.check_proof(&other.issue("c0de"), NOW),
             Err(InvalidAuthority::NotSigned)
         );
-        // One level too deep: who holds an intermediate does not hold the root.
+        // One level too deep: the holder of an intermediate does not hold the root.
         let below = ca.intermediate("below");
         assert_eq!(
             authority.check_proof(&below.issue("c0de"), NOW),

@@ -50,7 +50,7 @@ impl CertificateChain {
         self.0.first().map_or(&[], Vec::as_slice)
     }
 
-    /// What the peer sent besides.
+    /// The certificates that the peer sent after the leaf.
     pub fn intermediates(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter().skip(1).map(Vec::as_slice)
     }

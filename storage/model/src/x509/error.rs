@@ -24,7 +24,7 @@ pub enum CertificateError {
     /// The serial number in hexadecimal.
     #[error("the certificate {0} was revoked")]
     Revoked(String),
-    /// What rustls-webpki says: constraints, key usage, signature algorithms.
+    /// Path validation by rustls-webpki failed: constraints, key usage, signature algorithms.
     #[error("the certificate's path is not valid: {0}")]
     Path(String),
 }

@@ -1,4 +1,4 @@
-//! What one certificate says.
+//! Parses the fields of one certificate.
 
 use ring::digest;
 use x509_parser::asn1_rs::FromDer as _;
@@ -8,14 +8,14 @@ use x509_parser::time::ASN1Time;
 use super::CertificateError;
 use crate::time::Timestamp;
 
-/// What the hub wants to know of a certificate.
+/// The fields of a certificate that the hub uses.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct CertificateFacts {
     /// The subject, written as RFC 4514 does it, first attribute first.
     pub subject: String,
     /// The issuer, likewise.
     pub issuer: String,
-    /// Of the subject; none when there is not exactly one.
+    /// The subject's common name; none when there is not exactly one.
     pub common_name: Option<String>,
     /// Hexadecimal digits.
     pub serial: String,
@@ -95,6 +95,16 @@ fn is_authority(certificate: &X509Certificate<'_>) -> bool {
         Err(_) => false,
     };
     certificate.is_ca() && may_sign
+}
+
+/// The first 16 bytes of the SHA-256 digest.
+pub(super) fn half_digest(bytes: &[u8]) -> [u8; 16] {
+    let digest = digest::digest(&digest::SHA256, bytes);
+    let mut half = [0; 16];
+    for (to, from) in half.iter_mut().zip(digest.as_ref()) {
+        *to = *from;
+    }
+    half
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Certificates of X.509 versions 1 and 2, held to the rules for version 3.
 //!
-//! rustls-webpki reads version 3 only. An older certificate says a part of what one of version 3 says, in the same
-//! order: with the newer number in front it is one without extensions. Its signature is over the bytes as they were,
-//! which the algorithms here put back in the place of what webpki has read.
+//! rustls-webpki reads version 3 only. An older certificate has a subset of the fields of version 3, in the
+//! same order: with the newer number in front it is one without extensions. Its signature is over the bytes
+//! as they were, which the algorithms here put back in the place of those that webpki has read.
 
 use rustls_pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm};
 use x509_parser::asn1_rs::{Any, FromDer as _};
@@ -22,7 +22,7 @@ pub(super) struct OlderCertificate {
     pub(super) restated: Vec<u8>,
     /// The signed part of that...
     restated_body: Vec<u8>,
-    /// ...and what was signed in truth.
+    /// ...and the bytes that were actually signed.
     signed_body: Vec<u8>,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct OverSignedBody<'a> {
 // === impl OlderCertificate ===
 
 impl OlderCertificate {
-    /// `None` for a certificate of version 3, and for what cannot be read.
+    /// `None` for a certificate of version 3, and for one that cannot be read.
     pub(super) fn read(der: &[u8]) -> Option<Self> {
         let certificate = parse(der).ok()?;
         if certificate.version() == X509Version::V3 {

@@ -1,4 +1,4 @@
-//! What is wrong with a certificate's path, in words that lead to the cause.
+//! Error messages that name the cause of a failed path validation.
 
 use webpki::Error;
 

@@ -1,4 +1,4 @@
-//! What operators upload: PEM as any program saves it, or DER.
+//! Parses uploaded files: PEM as any program saves it, or DER.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -36,7 +36,7 @@ pub enum InvalidPem {
     KeyStore,
 }
 
-/// The certificates in PEM text, or the one that the bytes are. The text may be in UTF-8 or UTF-16, and may have
+/// Parses all certificates of a PEM text, or one in DER. The text may be in UTF-8 or UTF-16, and may have
 /// anything around the certificates; base64 alone is one as well.
 ///
 /// # Errors
@@ -102,7 +102,7 @@ fn read(bytes: &[u8], labels: &[&str], none: InvalidPem) -> Result<Vec<Vec<u8>>,
     }
 }
 
-/// What stands between a `BEGIN` and its `END`.
+/// The text between a `BEGIN` and its `END`.
 struct Section<'t> {
     label: &'t str,
     body: &'t str,
@@ -146,8 +146,8 @@ fn is_der(bytes: &[u8]) -> bool {
     matches!(bytes, [0x30, 0x80..=0x84, ..])
 }
 
-/// Certificates and revocation lists begin with a SEQUENCE in the SEQUENCE. Others are told by what they begin
-/// with: a version, or the name of a type.
+/// Certificates and revocation lists begin with a SEQUENCE in the SEQUENCE. Other objects are recognized by
+/// their first element: a version, or the name of a type.
 fn checked(der: &[u8]) -> Result<Vec<u8>, InvalidPem> {
     match Any::from_der(der).map(|(_, whole)| whole.data) {
         Ok([2, 1, 3, ..]) => Err(InvalidPem::KeyStore),

@@ -24,7 +24,7 @@ pub(super) struct Ca {
     issuer: Issuer<'static, KeyPair>,
     der: Vec<u8>,
     pem: String,
-    /// What a peer sends besides its own certificate.
+    /// The intermediates that a peer sends.
     above: Vec<Vec<u8>>,
 }
 

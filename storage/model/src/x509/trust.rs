@@ -3,12 +3,11 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use ring::digest;
 use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 use x509_parser::certificate::X509Certificate;
 
-use super::facts::{hexadecimal, parse, strip_zeros};
+use super::facts::{half_digest, hexadecimal, parse, strip_zeros};
 use super::older::OlderCertificate;
 use super::path_error::path_error;
 use super::{
@@ -40,8 +39,8 @@ struct Known {
     verified: bool,
 }
 
-/// What a session rests on whose certificate an authority stands behind: enough to tell later whether
-/// it still does, without the certificates.
+/// The authorization of a session by a certificate authority: enough to revalidate the session later without
+/// its certificates.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct AuthorityGrant {
     /// The registered name of the authority...
@@ -72,7 +71,7 @@ pub struct Trusted {
 // === impl TrustStore ===
 
 impl TrustStore {
-    /// One whose certificate cannot be read stands behind nobody; none such is ever stored.
+    /// An authority whose certificate cannot be read validates nothing; none such is ever stored.
     pub fn new<'a>(authorities: impl IntoIterator<Item = &'a CertificateAuthority>) -> Self {
         let mut store = Self::default();
         for authority in authorities {
@@ -106,10 +105,10 @@ impl TrustStore {
         self.revoked.extend(authority.revoked.clone());
     }
 
-    /// Checks that a verified authority stands behind a chain whose leaf carries `name` as its common
-    /// name: signatures, validity, basic and name constraints, key usage and revocation of every
-    /// certificate on the path (RFC 5280 §6). Intermediates are taken as the peer sent them. The leaf may be of
-    /// any version of X.509; what stands between it and the authority is of version 3.
+    /// Checks that a verified authority stands behind a chain whose leaf carries `name` as its common name:
+    /// signatures, validity, basic and name constraints, key usage and revocation of every certificate on the
+    /// path (RFC 5280 §6). Intermediates are taken as the peer sent them. The leaf may be of any version of
+    /// X.509; intermediates must be of version 3.
     ///
     /// # Errors
     /// [`CertificateError`], the first rule that says no.
@@ -149,7 +148,7 @@ impl TrustStore {
         let sent: Vec<_> = chain.intermediates().map(CertificateDer::from).collect();
         let outcome = RefCell::new(Err(CertificateError::UnknownAuthority(facts.issuer)));
         let judge = |path: &VerifiedPath<'_>| {
-            let judged = self.judge(path, chain.leaf(), now);
+            let judged = self.check_anchor_and_revocation(path, chain.leaf(), now);
             let accepted = judged.is_ok();
             *outcome.borrow_mut() = judged;
             accepted.then_some(()).ok_or(webpki::Error::UnknownIssuer)
@@ -176,7 +175,7 @@ impl TrustStore {
         }
     }
 
-    /// Whether what a session rests on is still so.
+    /// Whether a session's grant is still valid.
     pub fn holds(&self, grant: &AuthorityGrant) -> bool {
         let stands = self.known.iter().any(|known| {
             known.verified
@@ -187,9 +186,9 @@ impl TrustStore {
         stands && !grant.path.iter().any(|one| self.is_revoked(one))
     }
 
-    /// What webpki leaves to its caller: it trusts an anchor without looking at it, and knows no
+    /// The checks that webpki leaves to its caller: it trusts an anchor without looking at it, and knows no
     /// revocation lists but those given to it.
-    fn judge(
+    fn check_anchor_and_revocation(
         &self,
         path: &VerifiedPath<'_>,
         leaf: &[u8],
@@ -275,15 +274,6 @@ impl IssuedCertificate {
             serial: strip_zeros(certificate.raw_serial()).to_vec(),
         }
     }
-}
-
-pub(super) fn half_digest(bytes: &[u8]) -> [u8; 16] {
-    let digest = digest::digest(&digest::SHA256, bytes);
-    let mut half = [0; 16];
-    for (to, from) in half.iter_mut().zip(digest.as_ref()) {
-        *to = *from;
-    }
-    half
 }
 
 #[cfg(test)]

@@ -232,7 +232,7 @@ fn version_one_is_written_as_ever() {
 }
 
 #[test]
-fn what_the_hub_says_of_itself_stands_behind_the_commands() {
+fn the_hubs_event_settings_are_encoded_behind_the_commands() {
     let envelope = Envelope {
         at: Timestamp(1),
         commands: Vec::new(),

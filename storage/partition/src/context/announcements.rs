@@ -1,4 +1,4 @@
-//! Events that the hub stores about its devices, in the same write as what they tell of.
+//! Events that the hub stores about its devices, in the same write as the changes that they report.
 
 use roost_model::twin::{ChangeNotice, TwinDocument};
 use roost_model::{
@@ -17,7 +17,7 @@ const HUB: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
 /// one event.
 const ROW_BYTES: usize = 1 << 20;
 
-/// What happened to whom.
+/// One event of the hub about an identity.
 struct Announcement<'a> {
     identity: &'a Identity,
     generation: Generation,
@@ -108,7 +108,7 @@ impl Context<'_> {
         self.announce(announcement, &body)
     }
 
-    /// Stores what was announced so far: one batch for all of it. Called at the end of an entry, and
+    /// Stores the hub's pending events as one batch. Called at the end of an entry, and
     /// before anything else is stored or trimmed.
     pub(crate) fn store_announcements(&mut self) -> Result<(), PartitionError> {
         if self.announced_count > 0 {

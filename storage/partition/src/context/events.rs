@@ -66,7 +66,7 @@ impl Context<'_> {
             return Ok(());
         }
         if end > self.row.sessions_written_at {
-            // The events that tell sessions' progress are about to go.
+            // The events from which the sessions' progress is recovered are about to be trimmed.
             self.write_sessions();
         }
         if let Some(mark) = self.mark_at_or_before(end)? {

@@ -4,13 +4,13 @@ use roost_model::{FeedbackRecord, Identity};
 
 use super::Context;
 use crate::error::PartitionError;
-use crate::op::QueueLimits;
+use crate::queue_limits::QueueLimits;
 use crate::table::FEEDBACK;
 use crate::table::feedback;
 
 impl Context<'_> {
     /// Keeps a record, if there is one to keep. When as many wait as may, the oldest goes.
-    pub(crate) fn tell(&mut self, record: Option<FeedbackRecord>, limits: &QueueLimits) {
+    pub(crate) fn add_feedback(&mut self, record: Option<FeedbackRecord>, limits: &QueueLimits) {
         let Some(record) = record else { return };
         let waiting = self.row.feedback_next - self.row.feedback_begin;
         if waiting >= u64::from(limits.feedback_records.max(1)) {

@@ -1,13 +1,14 @@
 //! Identities and their sessions.
 
 use roost_model::{
-    AuthScope, Authentication, DetachReason, DeviceId, Identity, IdentityRecord, identity_key,
+    AuthScope, Authentication, DetachReason, DeviceId, Identity, IdentityRecord, Status,
+    identity_key,
 };
 
 use super::{Context, Stop};
 use crate::error::PartitionError;
-use crate::outcome::EndedSession;
 use crate::rejection::Rejection;
+use crate::session::EndedSession;
 use crate::table::{self, IDENTITY, SESSION};
 
 impl Context<'_> {
@@ -40,6 +41,11 @@ impl Context<'_> {
             Rejection::DeviceNotFound
         };
         Ok(self.identity(identity)?.ok_or(missing)?)
+    }
+
+    /// Whether an identity may connect and send.
+    pub(crate) fn is_enabled(&self, record: &IdentityRecord) -> Result<bool, PartitionError> {
+        Ok(record.effective_status(|device| self.identity(device))? == Status::Enabled)
     }
 
     pub(crate) fn put_identity(&mut self, record: &IdentityRecord) {

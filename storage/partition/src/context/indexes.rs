@@ -8,9 +8,9 @@ use crate::index;
 use crate::table::{INDEX, TWIN};
 
 impl Context<'_> {
-    /// Moves an identity's index rows from what its twin was, as the transaction has it, to what it
-    /// becomes. Called before the twin is written. A deleted twin becomes a new one: without
-    /// properties, as [`TwinRef::NEW`], no row is left.
+    /// Updates an identity's index rows from its twin in the transaction to the new twin. Called before the
+    /// twin is written. A deleted twin becomes a new one: without properties, as [`TwinRef::NEW`], no row is
+    /// left.
     pub(crate) fn reindex(&mut self, key: &[u8], new: &TwinRef<'_>) -> Result<(), PartitionError> {
         if self.catalog.indexes.is_empty() {
             return Ok(());

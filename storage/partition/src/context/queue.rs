@@ -7,11 +7,11 @@ use roost_model::{
 
 use super::Context;
 use crate::error::PartitionError;
-use crate::op::QueueLimits;
+use crate::queue_limits::QueueLimits;
 use crate::table::queue::{self, QueueHeader, Sequence};
 use crate::table::{QUEUE, QUEUE_EXPIRY, queue_expiry};
 
-/// One identity's queue while an operation works on it. [`Queue::close`] writes what has changed.
+/// One identity's queue while an operation works on it. [`Queue::close`] writes the changes.
 #[derive(Debug)]
 pub(crate) struct Queue<'q> {
     pub(crate) identity: &'q Identity,
@@ -79,7 +79,7 @@ impl<'q> Queue<'q> {
         })
     }
 
-    /// Puts a message at its place, whose content is there.
+    /// Inserts a message whose content is stored already.
     pub(crate) fn insert(
         &mut self,
         context: &mut Context<'_>,
@@ -99,7 +99,7 @@ impl<'q> Queue<'q> {
         self.update(context, sequence, message);
     }
 
-    /// Writes what has changed about a message.
+    /// Writes a message's changed delivery state.
     pub(crate) fn update(
         &self,
         context: &mut Context<'_>,
@@ -122,8 +122,8 @@ impl<'q> Queue<'q> {
         self.remove_content(context, sequence);
     }
 
-    /// Makes a dead letter of a message, and tells its sender.
-    pub(crate) fn give_up(
+    /// Dead-letters a message and adds feedback for its sender.
+    pub(crate) fn move_to_dead_letters(
         &mut self,
         context: &mut Context<'_>,
         sequence: Sequence,
@@ -133,7 +133,7 @@ impl<'q> Queue<'q> {
     ) -> Result<(), PartitionError> {
         self.take_out(context, sequence, &message);
         let feedback = message.feedback(self.identity, reason.status(), context.at);
-        context.tell(feedback, limits);
+        context.add_feedback(feedback, limits);
         context.tally.dead_lettered();
         while self.header.dead >= limits.dead_letters.max(1) {
             let Some((oldest, _)) = self.dead_letters(context).next().transpose()? else {
@@ -176,8 +176,8 @@ impl<'q> Queue<'q> {
         context.row.dead_letters -= 1;
     }
 
-    /// Tells the sender of a message what became of it.
-    pub(crate) fn tell(
+    /// Adds feedback about a message's outcome for its sender.
+    pub(crate) fn add_feedback(
         &self,
         context: &mut Context<'_>,
         message: &QueuedMessage,
@@ -185,7 +185,7 @@ impl<'q> Queue<'q> {
         limits: &QueueLimits,
     ) {
         let feedback = message.feedback(self.identity, status, context.at);
-        context.tell(feedback, limits);
+        context.add_feedback(feedback, limits);
     }
 
     /// Writes the header, if it has changed.

@@ -3,9 +3,9 @@
 use roost_model::{Channel, Identity, Twin, TwinRef, identity_key};
 
 use super::Context;
+use crate::desired_change::DesiredChange;
+use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
-use crate::op::DesiredChange;
-use crate::recent::RecentChange;
 use crate::session::SessionState;
 use crate::table::{self, TWIN};
 
@@ -29,7 +29,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Keeps a change in mind whose device wants to be told of it.
+    /// Buffers a change of desired properties if the device has subscribed to them.
     pub(crate) fn remember_desired(
         &mut self,
         identity: &Identity,
@@ -39,7 +39,7 @@ impl Context<'_> {
         let key = identity_key(identity);
         let wanted = |session: &SessionState| session.channels.contains(Channel::DesiredProperties);
         if self.sessions.read().get(&key).is_some_and(wanted) {
-            self.recent.push(RecentChange {
+            self.desired_changes.push(BufferedChange {
                 key: key[..].into(),
                 from,
                 change: change.clone(),

@@ -42,7 +42,7 @@ pub(crate) fn entry_of(
     Some(tail)
 }
 
-/// What the tails of rows begin with whose value may equal a constant.
+/// The tail prefix of the rows whose value may equal a constant.
 pub(crate) fn prefix_of_literal(id: u32, literal: &Literal) -> Option<Vec<u8>> {
     let digest = match literal {
         Literal::Null => digest(0, &[]),

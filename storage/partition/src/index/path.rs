@@ -1,4 +1,4 @@
-//! What an index is over.
+//! The path of an indexed property.
 
 use std::fmt;
 
@@ -24,7 +24,7 @@ enum Section {
 }
 
 impl IndexPath {
-    /// `None` for what is no property, and for paths that are too long.
+    /// `None` for a path that is too long or names no property.
     pub fn of(lookup: &Lookup) -> Option<Self> {
         let (section, names) = match lookup {
             Lookup::Tags(names) => (Section::Tags, names),

@@ -1,4 +1,4 @@
-//! The partition row counts what is there, and its counters are ahead of everything given out.
+//! The partition row has the right counts, and its counters are ahead of everything given out.
 
 use std::collections::BTreeSet;
 

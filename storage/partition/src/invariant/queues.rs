@@ -1,4 +1,4 @@
-//! A queue belongs to an identity, its header counts what is there, and every row has its counterpart.
+//! A queue belongs to an identity, its header has the right counts, and every row has its counterpart.
 
 use std::collections::{BTreeMap, BTreeSet};
 

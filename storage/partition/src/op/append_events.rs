@@ -1,13 +1,14 @@
-//! Stores what devices said.
+//! Stores device events.
 
-use bincode::de::{BorrowDecoder, Decode, Decoder};
+use bincode::de::{Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
-use roost_model::{BatchError, ConnectionEpoch, Identity, Record, SequenceNumber};
+use roost_model::{BatchError, ConnectionEpoch, Record, SequenceNumber};
 
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
+use crate::rejection::AppendRejection;
 use crate::sessions::Verdict;
 
 /// The events of many senders, in the order in which each of them sent its own. The bytes that are
@@ -22,7 +23,7 @@ pub struct AppendEvents {
     pub records: Bytes,
 }
 
-/// What an append did.
+/// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Appended {
     /// Where the first stored event of the batch stands; where the next one will, if none was stored.
@@ -32,29 +33,13 @@ pub struct Appended {
     pub exceptions: Vec<(u32, AppendRejection)>,
 }
 
-/// Why a record was refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
-pub enum AppendRejection {
-    /// Its session is not, or no longer, the identity's session.
-    Superseded,
-    /// Records of its session before it are missing.
-    OutOfOrder {
-        /// The number that the session's next record must have.
-        expected: u64,
-    },
-    /// Sent without a session by an identity that does not exist, or not in this generation.
-    UnknownIdentity,
-    /// Sent without a session by a disabled identity.
-    Disabled,
-}
-
 impl AppendEvents {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Appended, Stop> {
         context.store_announcements()?;
         let base = context.row.next;
         let at = context.enqueue_time();
         let mut exceptions = Vec::new();
-        let mut sorted = Sorted {
+        let mut filter = RecordFilter {
             all: &self.records,
             passed: 0,
             kept: None,
@@ -70,7 +55,7 @@ impl AppendEvents {
                 } else {
                     sessions.admit(record.identity_key(), record.epoch(), record.sequence(), at)
                 };
-                sorted.take(record.raw(), verdict == Verdict::Store);
+                filter.push(record.raw(), verdict == Verdict::Store);
                 match verdict {
                     Verdict::Store => {}
                     Verdict::Duplicate => context.tally.duplicate(),
@@ -83,8 +68,8 @@ impl AppendEvents {
             return Err(PartitionError::Records(BatchError::CountMismatch).into());
         }
         context.tally.refused(exceptions.len());
-        if sorted.stored > 0 {
-            context.store_events(sorted.stored, sorted.records())?;
+        if filter.stored > 0 {
+            context.store_events(filter.stored, filter.records())?;
         }
         Ok(Appended { base, exceptions })
     }
@@ -99,13 +84,7 @@ fn admit_without_session(
     let Some(sender) = sender.filter(|sender| sender.generation == record.generation()) else {
         return Ok(unknown);
     };
-    let enabled = if sender.identity.is_module() {
-        let device = context.identity(&Identity::device(sender.identity.device))?;
-        device.is_some_and(|device| device.is_enabled())
-    } else {
-        sender.is_enabled()
-    };
-    Ok(if enabled {
+    Ok(if context.is_enabled(&sender)? {
         Verdict::Store
     } else {
         Verdict::Refuse(AppendRejection::Disabled)
@@ -113,7 +92,7 @@ fn admit_without_session(
 }
 
 /// The records that are to be stored. As long as that is all of them, nothing is copied.
-struct Sorted<'a> {
+struct RecordFilter<'a> {
     all: &'a [u8],
     /// Bytes looked at so far.
     passed: usize,
@@ -122,8 +101,8 @@ struct Sorted<'a> {
     stored: u32,
 }
 
-impl Sorted<'_> {
-    fn take(&mut self, record: &[u8], store: bool) {
+impl RecordFilter<'_> {
+    fn push(&mut self, record: &[u8], store: bool) {
         if store {
             self.stored += 1;
             if let Some(kept) = &mut self.kept {
@@ -158,10 +137,4 @@ impl<Context> Decode<Context> for AppendEvents {
     }
 }
 
-impl<'de, Context> bincode::BorrowDecode<'de, Context> for AppendEvents {
-    fn borrow_decode<D: BorrowDecoder<'de, Context = Context>>(
-        decoder: &mut D,
-    ) -> Result<Self, DecodeError> {
-        Self::decode(decoder)
-    }
-}
+bincode::impl_borrow_decode!(AppendEvents);

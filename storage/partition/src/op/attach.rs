@@ -6,8 +6,8 @@ use roost_model::{
 };
 
 use crate::context::{Context, Stop};
-use crate::outcome::EndedSession;
 use crate::rejection::Rejection;
+use crate::session::EndedSession;
 use crate::session::SessionState;
 use crate::table::{self, SESSION};
 use crate::will::Will;
@@ -19,7 +19,7 @@ use crate::will::Will;
 /// [`Rejection::IdentityChanged`] and [`Rejection::Disabled`].
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct Attach {
-    /// Whose.
+    /// The identity of the session.
     pub identity: Identity,
     /// The generation of the identity that the credential was checked against...
     pub generation: Generation,
@@ -31,7 +31,7 @@ pub struct Attach {
     pub incarnation: Incarnation,
     /// How the connection was authenticated.
     pub auth: AuthMethod,
-    /// Whose word that rests on.
+    /// The source of the authorization.
     pub grant: Grant,
     /// Whether the connection asked for a clean session.
     pub clean: bool,
@@ -47,15 +47,14 @@ pub struct Attach {
     pub will: Option<Will>,
 }
 
-/// What an attach did.
+/// The result of an attach.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Attached {
     /// The new session's.
     pub epoch: ConnectionEpoch,
     /// The session that it took the place of.
     pub replaced: Option<EndedSession>,
-    /// What the identity's last connection had subscribed to, when both asked to be remembered: it
-    /// holds for this one.
+    /// The subscriptions resumed from the identity's last connection, if both asked for a persistent session.
     pub resumed: Option<Channels>,
 }
 
@@ -65,14 +64,7 @@ impl Attach {
         if record.generation != self.generation || record.etag != self.identity_etag {
             return Err(Rejection::IdentityChanged.into());
         }
-        let enabled = if self.identity.is_module() {
-            context
-                .existing(&Identity::device(self.identity.device.clone()))?
-                .is_enabled()
-        } else {
-            record.is_enabled()
-        };
-        if !enabled {
+        if !context.is_enabled(&record)? {
             return Err(Rejection::Disabled.into());
         }
 

@@ -16,7 +16,7 @@ const MAX_STEP: u32 = 4096;
 /// index is built already, or can't be made.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct BuildIndex {
-    /// Over what.
+    /// The path to index.
     pub path: IndexPath,
     /// The most indexes there may be.
     pub most: u32,
@@ -26,7 +26,7 @@ pub struct BuildIndex {
     pub step: u32,
 }
 
-/// What a step came to.
+/// The result of one step of building an index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum IndexStep {
     /// Twins are left for another step.

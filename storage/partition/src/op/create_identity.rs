@@ -8,10 +8,10 @@ use super::scopes::Scopes;
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 
-/// What the owner says about a new identity. Keys are drawn before this is proposed.
+/// The caller's fields of a new identity. Keys are drawn before this is proposed.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct NewIdentity {
-    /// Whose.
+    /// The identity to create.
     pub identity: Identity,
     /// A module is always enabled: it is its device that can be disabled.
     pub status: Status,
@@ -25,7 +25,7 @@ pub struct NewIdentity {
     pub device_scope: Option<String>,
     /// The scope of an Edge device's parent. Not looked at for a leaf device.
     pub parent_scopes: Vec<String>,
-    /// Of a module: whose it is. At most [`MAX_MANAGED_BY_CHARS`] characters.
+    /// The manager of a module. At most [`MAX_MANAGED_BY_CHARS`] characters.
     pub managed_by: Option<String>,
 }
 
@@ -33,7 +33,7 @@ pub struct NewIdentity {
 /// other settings come to the same result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RegistryLimits {
-    /// Devices and modules in this partition: what the others leave of what the hub may have.
+    /// The most devices and modules in this partition: the hub's quota less those of the other partitions.
     pub identities: u64,
     /// Modules of one device.
     pub modules_per_device: u32,
@@ -56,7 +56,7 @@ impl CreateIdentity {
         self.create(TwinRef::NEW, context)
     }
 
-    /// As `apply`; those who watch are told of the identity with this twin, which the caller stores.
+    /// As `apply`; the lifecycle event shows this twin, which the caller stores.
     pub(super) fn create(
         self,
         twin: TwinRef<'_>,

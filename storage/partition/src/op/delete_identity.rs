@@ -4,22 +4,22 @@ use roost_model::{DetachReason, Identity, IdentityRecord, Precondition, identity
 
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
-use crate::outcome::EndedSession;
 use crate::rejection::Rejection;
+use crate::session::EndedSession;
 use crate::table::IDENTITY;
 
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and
-/// [`Rejection::PreconditionFailed`]. What the identity said stays in the event
-/// stream; what waits for it, and what was given up, goes with it.
+/// [`Rejection::PreconditionFailed`]. The identity's events stay; its queued messages and dead letters are
+/// deleted.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeleteIdentity {
-    /// Whose.
+    /// The identity to delete.
     pub identity: Identity,
-    /// What the caller's `If-Match` asks for.
+    /// The caller's `If-Match` condition.
     pub precondition: Precondition,
 }
 
-/// What a deletion did.
+/// The result of a deletion.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Deleted {
     /// The identity as it was.
@@ -52,7 +52,7 @@ impl DeleteIdentity {
     }
 }
 
-/// Removes what the partition keeps of an identity.
+/// Removes an identity's rows.
 pub(super) fn remove(
     record: &IdentityRecord,
     context: &mut Context<'_>,

@@ -7,26 +7,26 @@ use roost_model::{
 };
 
 use crate::context::{Context, Stop};
-use crate::outcome::EndedSession;
+use crate::session::EndedSession;
 use crate::session::SessionState;
 
 /// Never refused: a session that is not the current one has ended already.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Detach {
-    /// Whose.
+    /// The identity of the session.
     pub identity: Identity,
     /// Which of its sessions.
     pub epoch: ConnectionEpoch,
-    /// How it came to its end.
+    /// The reason why the session ended.
     pub why: DetachReason,
 }
 
-/// What a detach did.
+/// The result of a detach.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Detached {
     /// The session is over.
     Ended {
-        /// Which.
+        /// The session that ended.
         session: EndedSession,
         /// Where its will was stored, if it had one and it was due.
         will: Option<SequenceNumber>,

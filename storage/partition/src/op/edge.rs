@@ -7,11 +7,11 @@ use roost_model::{
 
 use super::delete_identity::remove;
 use crate::context::{Context, Stop};
-use crate::outcome::EndedSession;
+use crate::session::EndedSession;
 
 const AGENT: &str = "$edgeAgent";
 const HUB: &str = "$edgeHub";
-/// Whose they are, in their documents.
+/// The `managedBy` value of these modules.
 const OWNER: &str = "iotEdge";
 
 /// The keys for an Edge device's own modules. Drawn before proposing; used for modules that are not

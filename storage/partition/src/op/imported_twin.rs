@@ -5,16 +5,17 @@ use std::borrow::Cow;
 use roost_model::twin::{ChangeNotice, Patch, TwinLimits, TwinUpdate};
 use roost_model::{IdentityRecord, Precondition, Twin, TwinRef};
 
-use super::update_twin::{DesiredChange, stop};
+use super::update_twin::stop;
 use crate::context::{Context, Stop};
+use crate::desired_change::DesiredChange;
 use crate::error::PartitionError;
 use crate::rejection::Rejection;
 use crate::table;
 
-/// What is to become of an identity's twin. Sections that are not there stay as they are.
+/// The twin of an imported identity. Absent sections stay unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct ImportedTwin {
-    /// What is asked of the entity tag of a twin that is there.
+    /// The condition on the entity tag of an existing twin.
     pub precondition: Precondition,
     /// Reported properties included.
     pub update: TwinUpdate,
@@ -44,7 +45,8 @@ impl ImportedTwin {
         changes.map(|change| change.encoded_len()).sum()
     }
 
-    /// What `before` becomes; `None`: the identity is new. Fails with [`Rejection::TwinTooLarge`].
+    /// Computes the new twin from `before`, which is `None` for a new identity. Fails with
+    /// [`Rejection::TwinTooLarge`].
     pub(super) fn prepare(
         &self,
         before: Option<TwinRef<'_>>,
@@ -90,8 +92,7 @@ impl Prepared<'_> {
         Ok(())
     }
 
-    /// Stores the twin in place of the one that was there, and tells those who watch. Gives what the
-    /// device is to be told.
+    /// Replaces the stored twin and emits the change event. Returns the device's notification.
     pub(super) fn store(
         self,
         record: &IdentityRecord,

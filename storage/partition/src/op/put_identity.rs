@@ -1,12 +1,11 @@
-//! Adds an identity or changes the one that is there: a line of a bulk call or import.
+//! Creates or updates an identity: one line of a bulk call or import.
 
-use roost_model::{Precondition, Twin, TwinRef};
+use roost_model::{IdentityRecord, Precondition, Twin, TwinRef};
 
 use super::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
 use super::imported_twin::{ImportedTwin, Prepared, check_tag};
 use super::update_identity::{UpdateIdentity, Updated};
 use crate::context::{Context, Stop};
-use crate::outcome::Outcome;
 
 /// Identity and twin together, or neither. Answers as [`CreateIdentity`] or [`UpdateIdentity`] does,
 /// and fails as they do, and with [`crate::Rejection::TwinChanged`] and
@@ -15,26 +14,33 @@ use crate::outcome::Outcome;
 pub struct PutIdentity {
     /// The identity to be. Its authentication is that of a new one.
     pub draft: NewIdentity,
-    /// Whether an identity that is there takes the draft's authentication; else it keeps its own.
+    /// Whether an existing identity takes the draft's authentication; else it keeps its own.
     pub replace_authentication: bool,
-    /// What may happen.
+    /// Whether the identity may be created, updated or both.
     pub mode: PutMode,
-    /// What an identity that is there must be like.
+    /// The condition on an existing identity.
     pub precondition: Precondition,
-    /// What becomes of its twin.
+    /// The twin to import with the identity.
     pub twin: Option<ImportedTwin>,
     /// The limits to hold.
     pub limits: RegistryLimits,
 }
 
-/// What becomes of an identity that is there, or is not.
+/// Whether the identity may be created, updated or both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum PutMode {
-    /// Refused when it is there.
+    /// Refused when the identity exists.
     Create,
     /// Refused when it is not there.
     Update,
     CreateOrUpdate,
+}
+
+/// The result of a [`PutIdentity`].
+#[derive(Debug)]
+pub(crate) enum IdentityPut {
+    Created(Box<IdentityRecord>),
+    Updated(Box<Updated>),
 }
 
 impl PutIdentity {
@@ -42,7 +48,7 @@ impl PutIdentity {
         self.twin.as_ref().map_or(0, ImportedTwin::size_hint)
     }
 
-    pub(crate) fn apply(mut self, context: &mut Context<'_>) -> Result<Outcome, Stop> {
+    pub(crate) fn apply(mut self, context: &mut Context<'_>) -> Result<IdentityPut, Stop> {
         let twin = self.twin.take();
         let creates = match self.mode {
             PutMode::Create => true,
@@ -68,14 +74,14 @@ impl PutIdentity {
         if let Some(prepared) = prepared {
             updated.desired = prepared.store(&updated.record, context)?;
         }
-        Ok(Outcome::Updated(Box::new(updated)))
+        Ok(IdentityPut::Updated(Box::new(updated)))
     }
 
     fn create(
         self,
         twin: Option<&ImportedTwin>,
         context: &mut Context<'_>,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<IdentityPut, Stop> {
         let prepared = match twin {
             Some(twin) => Some(twin.prepare(None, context)?),
             None => None,
@@ -89,7 +95,7 @@ impl PutIdentity {
         if let Some(prepared) = prepared {
             prepared.store_new(&record, context)?;
         }
-        Ok(Outcome::Created(Box::new(record)))
+        Ok(IdentityPut::Created(Box::new(record)))
     }
 
     fn update(self, context: &mut Context<'_>) -> Result<Updated, Stop> {

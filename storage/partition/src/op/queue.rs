@@ -2,7 +2,6 @@
 
 mod dead_letters;
 mod enqueue;
-mod limits;
 mod lock;
 mod lock_feedback;
 mod purge;
@@ -12,7 +11,6 @@ mod sweep;
 
 pub use dead_letters::{DeleteDeadLetters, ResubmitDeadLetter};
 pub use enqueue::{EnqueueMessage, Enqueued, Hold};
-pub use limits::QueueLimits;
 pub use lock::{LockMessages, Locked};
 pub use lock_feedback::LockFeedback;
 pub use purge::{PurgeQueue, Purged};
@@ -32,9 +30,9 @@ pub enum QueueCommand {
     Enqueue(EnqueueMessage),
     /// Gives messages to a receiver.
     Lock(LockMessages),
-    /// Takes a receiver's word for a message.
+    /// Settles a locked message.
     Settle(SettleMessage),
-    /// Gives up what has expired.
+    /// Removes expired messages and feedback.
     Sweep(SweepQueues),
     /// Empties a queue.
     Purge(PurgeQueue),
@@ -44,11 +42,11 @@ pub enum QueueCommand {
     Resubmit(ResubmitDeadLetter),
     /// Gives feedback to a receiver.
     LockFeedback(LockFeedback),
-    /// Takes a receiver's word for feedback.
+    /// Settles a locked batch of feedback.
     SettleFeedback(SettleFeedback),
 }
 
-/// What a change of queues or feedback came to.
+/// The result of a [`QueueCommand`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum QueueOutcome {
     /// Of `Enqueue`.
@@ -83,26 +81,4 @@ impl QueueCommand {
             Self::SettleFeedback(op) => op.apply(context).map(|()| QueueOutcome::FeedbackSettled),
         }
     }
-}
-
-macro_rules! from_operation {
-    ($($operation:ident => $variant:ident),* $(,)?) => {
-        $(impl From<$operation> for crate::command::Command {
-            fn from(operation: $operation) -> Self {
-                Self::Queue(QueueCommand::$variant(operation))
-            }
-        })*
-    };
-}
-
-from_operation! {
-    EnqueueMessage => Enqueue,
-    LockMessages => Lock,
-    SettleMessage => Settle,
-    SweepQueues => Sweep,
-    PurgeQueue => Purge,
-    DeleteDeadLetters => DeleteDeadLetters,
-    ResubmitDeadLetter => Resubmit,
-    LockFeedback => LockFeedback,
-    SettleFeedback => SettleFeedback,
 }

@@ -12,9 +12,9 @@ use crate::rejection::Rejection;
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and [`Rejection::NoKeys`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RegenerateKeys {
-    /// Whose.
+    /// The owner of the keys.
     pub identity: Identity,
-    /// What to do with them.
+    /// The change to make to the keys.
     pub which: WhichKey,
     /// Drawn before proposing; used as far as they are wanted.
     pub fresh: SymmetricKeys,

@@ -7,7 +7,7 @@ use roost_model::{
 
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
-use crate::session::Standing;
+use crate::session::SessionCredential;
 use crate::table::{self, SESSION};
 
 /// The connection stays as it is; only MQTT devices have to connect again for a new token.
@@ -16,7 +16,7 @@ use crate::table::{self, SESSION};
 /// [`Rejection::IdentityChanged`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Renew {
-    /// Whose.
+    /// The identity of the session.
     pub identity: Identity,
     /// Which of its sessions.
     pub epoch: ConnectionEpoch,
@@ -26,7 +26,7 @@ pub struct Renew {
     pub identity_etag: ETag,
     /// How the credential was proved.
     pub auth: AuthMethod,
-    /// Whose word that rests on.
+    /// The source of the authorization.
     pub grant: Grant,
     /// The key of the identity's own that signed the token, if one did.
     pub key: Option<KeyFingerprint>,
@@ -34,7 +34,7 @@ pub struct Renew {
     pub expires_at: Option<Timestamp>,
 }
 
-/// What a renewal came to.
+/// The result of a renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Renewed {
     /// It holds.
@@ -49,7 +49,7 @@ impl Renew {
         if record.generation != self.generation || record.etag != self.identity_etag {
             return Err(Rejection::IdentityChanged.into());
         }
-        let standing = Standing {
+        let credential = SessionCredential {
             auth: self.auth,
             grant: self.grant,
             key: self.key,
@@ -57,7 +57,7 @@ impl Renew {
         };
         let key = identity_key(&self.identity);
         let mut sessions = context.sessions.write();
-        let Some(state) = sessions.renew(&key, self.epoch, standing) else {
+        let Some(state) = sessions.renew(&key, self.epoch, credential) else {
             return Ok(Renewed::NotCurrent);
         };
         let row = table::session::encode(state);

@@ -1,4 +1,4 @@
-//! Changes what a device reports.
+//! Changes a twin's reported properties.
 
 use roost_model::twin::{ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpdate};
 use roost_model::{ConnectionEpoch, Identity, identity_key};
@@ -14,13 +14,13 @@ use crate::table;
 /// [`Rejection::TwinTooLarge`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct ReportTwin {
-    /// Whose.
+    /// The owner of the twin.
     pub identity: Identity,
     /// The session that reports; must be the current one.
     pub epoch: ConnectionEpoch,
     /// `$version` that the device expects, if it does.
     pub expected: Option<u64>,
-    /// What is to change.
+    /// The patch of the reported properties.
     pub patch: Patch,
     /// The sizes to hold.
     pub limits: TwinLimits,

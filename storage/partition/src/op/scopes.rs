@@ -1,4 +1,4 @@
-//! Whose child a device is.
+//! Scopes: the relation of a device to its parent.
 
 use roost_model::limits::MAX_PARENT_SCOPES;
 use roost_model::{DeviceId, EdgeScope, Generation};
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_his_own_parent() {
+    fn no_device_is_its_own_parent() {
         let own = "ms-azure-iot-edge://edge-7";
         assert_eq!(
             Scopes::of_leaf(&id("parent"), Some(PARENT.into())),

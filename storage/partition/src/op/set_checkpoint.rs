@@ -1,10 +1,11 @@
 //! Remembers how far a consumer group has read.
 
+use roost_model::SequenceNumber;
 use roost_model::limits::MAX_CONSUMER_GROUP_CHARS;
-use roost_model::{SequenceNumber, Timestamp};
 
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
+use crate::table::checkpoint::Checkpoint;
 use crate::table::{self, CHECKPOINT};
 
 /// A checkpoint may go back: consumers rewind. Fails with [`Rejection::InvalidCheckpoint`].
@@ -14,15 +15,6 @@ pub struct SetCheckpoint {
     pub group: String,
     /// The last event that the group has read. There must be such an event, or have been.
     pub sequence: SequenceNumber,
-}
-
-/// How far a consumer group has read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct Checkpoint {
-    /// As the group set it.
-    pub sequence: SequenceNumber,
-    /// When.
-    pub updated_at: Timestamp,
 }
 
 impl SetCheckpoint {

@@ -1,4 +1,4 @@
-//! Notes what a device has subscribed to.
+//! Notes a device's subscriptions.
 
 use roost_model::{Channels, ConnectionEpoch, Identity, identity_key};
 
@@ -8,7 +8,7 @@ use crate::table::{self, SESSION};
 /// Never refused: a session that is not the current one has nothing to subscribe to any more.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Subscribe {
-    /// Whose.
+    /// The identity of the session.
     pub identity: Identity,
     /// Which of its sessions.
     pub epoch: ConnectionEpoch,
@@ -16,7 +16,7 @@ pub struct Subscribe {
     pub channels: Channels,
 }
 
-/// What a subscription came to.
+/// The result of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Subscribed {
     /// It holds.

@@ -12,7 +12,7 @@ pub struct TrimEvents {
     pub before: SequenceNumber,
 }
 
-/// What a trim did.
+/// The result of a trim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Trimmed {
     /// The oldest event that is kept.

@@ -1,14 +1,14 @@
-//! Replaces what the owner may change of an identity.
+//! Replaces the writable fields of an identity.
 
 use roost_model::{Authentication, DetachReason, Identity, IdentityRecord, Precondition, Status};
 
 use super::create_identity::check_texts;
 use super::edge::{self, EdgeKeys};
 use super::scopes::Scopes;
-use super::update_twin::DesiredChange;
 use crate::context::{Context, Stop};
-use crate::outcome::EndedSession;
+use crate::desired_change::DesiredChange;
 use crate::rejection::Rejection;
+use crate::session::EndedSession;
 
 /// Disabling a device ends its session and those of its modules; another authentication ends the
 /// identity's own.
@@ -18,9 +18,9 @@ use crate::rejection::Rejection;
 /// [`Rejection::InvalidScope`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct UpdateIdentity {
-    /// Whose.
+    /// The identity to update.
     pub identity: Identity,
-    /// What the caller's `If-Match` asks for.
+    /// The caller's `If-Match` condition.
     pub precondition: Precondition,
     /// Stays enabled for a module.
     pub status: Status,
@@ -34,18 +34,18 @@ pub struct UpdateIdentity {
     pub device_scope: Option<String>,
     /// The scope of an Edge device's parent. Not looked at for a leaf device.
     pub parent_scopes: Vec<String>,
-    /// Of a module: whose it is.
+    /// The manager of a module.
     pub managed_by: Option<String>,
 }
 
-/// What an update did.
+/// The result of an update.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Updated {
     /// The identity as it is now.
     pub record: IdentityRecord,
     /// The sessions that the update ended: the device's own first.
     pub ended: Vec<EndedSession>,
-    /// What the device is to be told, if its desired properties were touched as well.
+    /// The device's notification, if its desired properties were touched as well.
     pub desired: Option<DesiredChange>,
 }
 

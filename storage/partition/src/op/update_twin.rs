@@ -1,11 +1,10 @@
-//! Changes what the back end may change of a twin.
+//! Changes a twin's tags and desired properties.
 
-use roost_model::twin::{
-    ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpdate, TwinUpdateError,
-};
+use roost_model::twin::{ChangeNotice, SectionChange, TwinLimits, TwinUpdate, TwinUpdateError};
 use roost_model::{Identity, IdentityRecord, Precondition, Twin};
 
 use crate::context::{Context, Stop};
+use crate::desired_change::DesiredChange;
 use crate::error::PartitionError;
 use crate::rejection::Rejection;
 use crate::table;
@@ -16,38 +15,29 @@ use crate::table;
 /// and [`Rejection::TwinTooLarge`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct UpdateTwin {
-    /// Whose.
+    /// The owner of the twin.
     pub identity: Identity,
-    /// What the caller's `If-Match` asks of the twin's entity tag.
+    /// The caller's `If-Match` condition on the twin's entity tag.
     pub precondition: Precondition,
-    /// Whether those who watch are told of a replacement, not of an update.
+    /// Whether the change event reports a replacement instead of an update.
     pub replace: bool,
-    /// What is to become of the tags.
+    /// The change of the tags.
     pub tags: Option<SectionChange>,
-    /// What is to become of the desired properties.
+    /// The change of the desired properties.
     pub desired: Option<SectionChange>,
     /// The sizes to hold.
     pub limits: TwinLimits,
 }
 
-/// What an update did.
+/// The result of an update.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TwinUpdated {
-    /// Whose twin it is.
+    /// The owner of the twin.
     pub record: IdentityRecord,
     /// The twin as it is now.
     pub twin: Twin,
-    /// What the device is to be told, if the desired properties were touched.
+    /// The device's notification, if the desired properties were touched.
     pub desired: Option<DesiredChange>,
-}
-
-/// A change of desired properties.
-#[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct DesiredChange {
-    /// `$version` after the change.
-    pub version: u64,
-    /// What changed: the patch, or the whole of them, or nulls for what is gone.
-    pub patch: Patch,
 }
 
 impl UpdateTwin {

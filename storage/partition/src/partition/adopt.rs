@@ -1,11 +1,11 @@
-//! Becoming what another replica exported.
+//! Installs another replica's snapshot.
 
 use roost_engine::Batch;
 
 use super::{Partition, recovery};
+use crate::desired_change_buffer::DesiredChangeBuffer;
 use crate::error::{PartitionError, SnapshotError};
 use crate::import::Import;
-use crate::recent::RecentChanges;
 use crate::table::pointer;
 use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
@@ -13,8 +13,8 @@ use crate::table::rows::Rows;
 impl Partition {
     /// Replaces the whole state by a finished import.
     ///
-    /// The new copy is put beside the old one as files; a row that points to it is what makes it current,
-    /// so a crash at any moment leaves one or the other. Durable when it returns.
+    /// The new copy is put beside the old one as files; one pointer row makes it current, so a crash at any
+    /// moment leaves one or the other. Durable when it returns.
     ///
     /// # Errors
     /// [`SnapshotError::Incomplete`] before [`Import::finish`], [`SnapshotError::Stale`] when the
@@ -30,7 +30,7 @@ impl Partition {
         let old = self.rows.prefix;
         let new = Prefix::new(self.group, staged.copy);
         recovery::clear(&store, &new.start(), &new.end(), true)?;
-        store.ingest(staged.files)?;
+        store.ingest_with_prefix(&new.start(), staged.files)?;
         let rows = Rows {
             store: store.clone(),
             prefix: new,
@@ -55,7 +55,7 @@ impl Partition {
             // Both at once, for readers that look at both.
             let mut sessions = self.shared.sessions.write();
             *sessions = loaded.sessions;
-            *self.shared.recent.write() = RecentChanges::default();
+            *self.shared.desired_changes.write() = DesiredChangeBuffer::default();
             self.publish();
         }
         (self.settings.on_append)(self.row.next);

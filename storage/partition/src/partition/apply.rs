@@ -7,29 +7,29 @@ use roost_engine::Batch;
 use super::Partition;
 use crate::command::Envelope;
 use crate::context::Context;
+use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
 use crate::index::Catalog;
-use crate::moment::Moment;
 use crate::outcome::{Answer, Outcome};
 use crate::position::{Payload, Position};
-use crate::recent::RecentChange;
+use crate::read_view::ReadView;
 use crate::table::PARTITION;
 use crate::table::membership::{self, Membership};
 use crate::table::partition_row::{self, PartitionRow};
 
-/// What applying came to, before it is written.
+/// The result of applying entries, before it is written.
 struct Prepared {
     row: PartitionRow,
     membership: Option<Membership>,
     catalog: Arc<Catalog>,
     batch: Batch,
-    recent: Vec<RecentChange>,
+    desired_changes: Vec<BufferedChange>,
     answers: Vec<Answer>,
 }
 
 impl Partition {
-    /// Applies entries in order, in one write, or in a few when somebody wants to see the rows as of one of
-    /// them. Entries at or below the applied position are skipped.
+    /// Applies entries in order, in one write, or in a few when a waiter needs a view as of one of them.
+    /// Entries at or below the applied position are skipped.
     ///
     /// Refusals are outcomes. How entries are grouped into calls has no influence on what is stored.
     ///
@@ -41,7 +41,7 @@ impl Partition {
         &mut self,
         mut entries: Vec<(Position, Payload)>,
     ) -> Result<Vec<Answer>, PartitionError> {
-        let Some(cut) = self.shared.lookout.cut(&entries) else {
+        let Some(cut) = self.shared.index_waiters.split_point(&entries) else {
             return self.apply_at_once(entries);
         };
         let rest = entries.split_off(cut);
@@ -107,7 +107,7 @@ impl Partition {
         Ok(Prepared {
             row,
             catalog: context.catalog,
-            recent: context.recent,
+            desired_changes: context.desired_changes,
             membership: last_membership,
             batch,
             answers,
@@ -134,11 +134,11 @@ impl Partition {
         }
         {
             // Before readers see the twins: a version that they see is never missing here.
-            let mut recent = self.shared.recent.write();
+            let mut desired_changes = self.shared.desired_changes.write();
             prepared
-                .recent
+                .desired_changes
                 .into_iter()
-                .for_each(|change| recent.push(change));
+                .for_each(|change| desired_changes.push(change));
         }
         self.rows.store.write(prepared.batch)?;
         let appended = prepared.row.next != self.row.next;
@@ -153,8 +153,8 @@ impl Partition {
             (self.settings.on_append)(self.row.next);
         }
         if let Some(last) = self.row.position {
-            let now = || Moment::new(self.rows.store.view(), self.rows.prefix, self.id);
-            self.shared.lookout.reached(last.index, now);
+            let now = || ReadView::new(self.rows.store.view(), self.rows.prefix, self.id);
+            self.shared.index_waiters.notify_applied(last.index, now);
         }
         Ok(prepared.answers)
     }

@@ -14,7 +14,7 @@ use crate::table::prefix::{self, Prefix};
 use crate::table::rows::Rows;
 use crate::table::{self, OF_A_PARTITION, SESSION};
 
-/// What a copy of a partition holds.
+/// The in-memory state loaded from one copy of a partition.
 pub(super) struct Loaded {
     pub(super) row: PartitionRow,
     pub(super) applied: Applied,
@@ -53,7 +53,7 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
     })
 }
 
-/// Removes what is left of copies that are not, or no longer, current.
+/// Removes the rows of all copies but the current one.
 pub(super) fn clear_other_copies(
     store: &StateStore,
     group: GroupId,
@@ -71,9 +71,8 @@ pub(super) fn clear_other_copies(
 
 /// Removes a range of keys from a partition's tables, if there is anything in it.
 ///
-/// Whole files go at once, unless `files` says that a view may still need them. The tombstone is
-/// written after that: a file that is dropped may have held the tombstone of what another file
-/// still holds.
+/// Whole files go at once, unless `files` says that a view may still need them. The tombstone is written
+/// after that: a file that is dropped may have held the tombstone of rows that another file still holds.
 pub(super) fn clear(
     store: &StateStore,
     from: &[u8],

@@ -1,6 +1,7 @@
-//! What a slice of a query asks for, and what it comes to.
+//! The request and the result of one slice of a query.
 
 use bincode::{Decode, Encode};
+use roost_model::limits::MAX_QUERY_ROW_BYTES;
 use roost_model::query::{Accumulator, SortValue};
 
 use super::plan::QueryPlan;
@@ -16,7 +17,7 @@ pub struct QuerySlice {
     pub beyond: Option<SortPlace>,
     /// The most rows that are wanted; groups are not limited by it.
     pub limit: u32,
-    /// Rows that make up so many bytes, with their places, are enough. At least one row is given.
+    /// The slice ends once its rows and their sort places have this many bytes. At least one row is given.
     pub bytes: u32,
 }
 
@@ -29,7 +30,7 @@ pub struct SortPlace {
     pub key: Vec<u8>,
 }
 
-/// What a slice came to.
+/// The result of a slice.
 #[derive(Debug, Clone, PartialEq)]
 pub struct QueryRun {
     /// Its part of the answer.
@@ -68,7 +69,7 @@ pub struct QueryRow {
 /// A group of rows.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub struct GroupRow {
-    /// The values grouped by, as JSON; `None` for what is undefined.
+    /// The values grouped by, as JSON; `None` for an undefined value.
     pub keys: Vec<Option<Vec<u8>>>,
     /// Where the keys stand in an order.
     pub places: Vec<SortValue>,
@@ -88,10 +89,13 @@ pub enum QueryFailure {
         /// The most there may be.
         limit: usize,
     },
+    /// The columns of one row exceed [`MAX_QUERY_ROW_BYTES`].
+    #[error("a row of the answer is larger than {} MiB; select fewer or smaller columns", MAX_QUERY_ROW_BYTES >> 20)]
+    RowTooLarge,
 }
 
 impl QueryRow {
-    /// Bytes that it takes, but for what every row takes.
+    /// The row's bytes, without its fixed overhead.
     pub(super) fn size(&self) -> usize {
         let values = self.place.values.iter().map(SortValue::heap_size);
         self.json.len() + self.place.key.len() + values.sum::<usize>()

@@ -1,4 +1,4 @@
-//! Walking what may be in an answer, in the order of keys.
+//! Iterates over a query's candidate rows, in the order of keys.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use roost_engine::Cursor;
 
 use super::plan::{KeyRange, Plan, Way};
-use super::{QueryFailure, Scene};
+use super::{QueryFailure, RowSource};
 use crate::index;
 use crate::table::{IDENTITY, INDEX, TWIN};
 
@@ -30,13 +30,13 @@ type Take<'t> = &'t mut dyn FnMut(Candidate<'_>) -> ControlFlow<()>;
 
 /// Hands over candidates behind a key until `take` has enough.
 pub(super) fn walk(
-    scene: &Scene<'_>,
+    source: &RowSource<'_>,
     plan: &Plan,
     after: Option<&[u8]>,
     take: Take<'_>,
 ) -> Result<(), QueryFailure> {
     match &plan.way {
-        Way::Index(prefixes) => indexed(scene, prefixes, after, take),
+        Way::Index(prefixes) => indexed(source, prefixes, after, take),
         Way::Ranges {
             ranges,
             stored_twins,
@@ -46,15 +46,15 @@ pub(super) fn walk(
                 .map(|after| [after, &[0]].concat())
                 .unwrap_or_default();
             for KeyRange { from, to } in ranges {
-                let from = scene.prefix.key(from.max(&behind));
+                let from = source.prefix.key(from.max(&behind));
                 let to = match to {
-                    Some(to) => scene.prefix.key(to),
-                    None => scene.prefix.end().to_vec(),
+                    Some(to) => source.prefix.key(to),
+                    None => source.prefix.end().to_vec(),
                 };
                 let flow = if *stored_twins {
-                    twins(scene, &from, &to, take)?
+                    twins(source, &from, &to, take)?
                 } else {
-                    identities(scene, &from, &to, take)?
+                    identities(source, &from, &to, take)?
                 };
                 if flow.is_break() {
                     return Ok(());
@@ -66,18 +66,18 @@ pub(super) fn walk(
 }
 
 fn twins(
-    scene: &Scene<'_>,
+    source: &RowSource<'_>,
     from: &[u8],
     to: &[u8],
     take: Take<'_>,
 ) -> Result<ControlFlow<()>, QueryFailure> {
-    scene.view.walk(&[(TWIN, from, to)], |mut cursors| {
+    source.view.walk(&[(TWIN, from, to)], |mut cursors| {
         let Some(twins) = cursors.first_mut() else {
             return Ok(ControlFlow::Continue(()));
         };
         while let Some((key, twin)) = twins.row() {
             let candidate = Candidate {
-                key: scene.prefix.tail(key),
+                key: source.prefix.tail(key),
                 twin: Some(twin),
                 identity: None,
             };
@@ -93,13 +93,13 @@ fn twins(
 
 /// Every identity, with its twin if that is stored: both tables have the same keys in the same order.
 fn identities(
-    scene: &Scene<'_>,
+    source: &RowSource<'_>,
     from: &[u8],
     to: &[u8],
     take: Take<'_>,
 ) -> Result<ControlFlow<()>, QueryFailure> {
     let ranges = [(IDENTITY, from, to), (TWIN, from, to)];
-    scene.view.walk(&ranges, |mut cursors| {
+    source.view.walk(&ranges, |mut cursors| {
         let [identities, twins] = cursors.as_mut_slice() else {
             return Ok(ControlFlow::Continue(()));
         };
@@ -109,7 +109,7 @@ fn identities(
             }
             let twin = twins.row().filter(|(twin, _)| *twin == key);
             let candidate = Candidate {
-                key: scene.prefix.tail(key),
+                key: source.prefix.tail(key),
                 twin: twin.map(|(_, bytes)| bytes),
                 identity: Some(identity),
             };
@@ -129,7 +129,7 @@ fn identities(
 /// A condition may name hundreds of values. Their rows are read one value after the other, so that one cursor is open
 /// at a time, and as many of the first keys are kept as are handed over next.
 fn indexed(
-    scene: &Scene<'_>,
+    source: &RowSource<'_>,
     prefixes: &[Vec<u8>],
     after: Option<&[u8]>,
     take: Take<'_>,
@@ -138,9 +138,9 @@ fn indexed(
     let mut size = (prefixes.len() * 2).clamp(FIRST_BATCH, LARGEST_BATCH);
     let mut after = after.map(<[u8]>::to_vec);
     loop {
-        let keys = first_keys(scene, prefixes, after.as_deref(), size)?;
+        let keys = first_keys(source, prefixes, after.as_deref(), size)?;
         for key in &keys {
-            let twin = scene.view.get(TWIN, &scene.prefix.key(key))?;
+            let twin = source.view.get(TWIN, &source.prefix.key(key))?;
             let candidate = Candidate {
                 key,
                 twin: twin.as_deref(),
@@ -160,7 +160,7 @@ fn indexed(
 
 /// The first `size` identities behind a key that rows with one of the prefixes name.
 fn first_keys(
-    scene: &Scene<'_>,
+    source: &RowSource<'_>,
     prefixes: &[Vec<u8>],
     after: Option<&[u8]>,
     size: usize,
@@ -171,13 +171,13 @@ fn first_keys(
             Some(after) => [prefix, after, &[0]].concat(),
             None => prefix.clone(),
         };
-        let from = scene.prefix.key(&from);
-        let to = scene.prefix.key(&index::end_of(prefix));
-        scene.view.walk(&[(INDEX, &from, &to)], |mut cursors| {
+        let from = source.prefix.key(&from);
+        let to = source.prefix.key(&index::end_of(prefix));
+        source.view.walk(&[(INDEX, &from, &to)], |mut cursors| {
             let Some(rows) = cursors.first_mut() else {
                 return Ok(());
             };
-            while let Some(key) = identity_key(scene, rows) {
+            while let Some(key) = identity_key(source, rows) {
                 let is_full = keys.len() >= size;
                 if is_full
                     && keys
@@ -197,6 +197,6 @@ fn first_keys(
     Ok(keys)
 }
 
-fn identity_key<'c>(scene: &Scene<'_>, cursor: &'c Cursor<'_>) -> Option<&'c [u8]> {
-    index::identity_key(scene.prefix.tail(cursor.key()?))
+fn identity_key<'c>(source: &RowSource<'_>, cursor: &'c Cursor<'_>) -> Option<&'c [u8]> {
+    index::identity_key(source.prefix.tail(cursor.key()?))
 }

@@ -1,24 +1,24 @@
-//! What the registry and the session add to a twin. Read only when a query asks for it.
+//! The fields that the registry and the session add to a twin. Read only when a query needs them.
 
 use bytes::Bytes;
 use roost_model::{IdentityRecord, Status};
 
-use super::Scene;
+use super::RowSource;
 use crate::error::PartitionError;
 use crate::table::queue::{self, QueueHeader};
 use crate::table::{self, IDENTITY, QUEUE};
 
-/// Of one identity.
+/// The registry and session fields of one identity.
 #[derive(Debug)]
 pub(super) struct Facts {
-    /// With what an attached session knows.
+    /// The record, completed from an attached session.
     pub(super) record: IdentityRecord,
     /// Of the device: a module has none of its own.
     pub(super) status: Status,
     pub(super) connected: bool,
 }
 
-impl Scene<'_> {
+impl RowSource<'_> {
     /// The facts of an identity, if there is one.
     pub(super) fn facts(
         &self,
@@ -33,10 +33,7 @@ impl Scene<'_> {
             return Ok(None);
         };
         let mut record = table::identity::decode(&bytes)?;
-        let status = match record.identity.is_module() {
-            false => record.status,
-            true => self.device_status(key)?,
-        };
+        let status = record.effective_status(|_| self.device_of(key).map(Some))?;
         let sessions = self.sessions.read();
         let session = sessions.get(key);
         if let Some(session) = session {
@@ -58,11 +55,11 @@ impl Scene<'_> {
         }
     }
 
-    fn device_status(&self, module_key: &[u8]) -> Result<Status, PartitionError> {
+    fn device_of(&self, module_key: &[u8]) -> Result<IdentityRecord, PartitionError> {
         let device = table::identity::device_part(module_key);
         let row = self.view.get(IDENTITY, &self.prefix.key(device))?;
         match row {
-            Some(bytes) => Ok(table::identity::decode(&bytes)?.status),
+            Some(bytes) => table::identity::decode(&bytes),
             None => Err(PartitionError::row("identity", "a module has no device")),
         }
     }

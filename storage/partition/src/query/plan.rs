@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use roost_model::DeviceId;
 use roost_model::query::{Program, Source};
 
-use super::Scene;
+use super::RowSource;
 use crate::error::PartitionError;
 use crate::index::{self, Catalog, IndexPath};
 use crate::table;
@@ -70,7 +70,7 @@ pub(super) struct KeyRange {
 
 impl Plan {
     pub(super) fn choose(
-        scene: &Scene<'_>,
+        source: &RowSource<'_>,
         program: &Program,
         catalog: &Catalog,
     ) -> Result<Self, PartitionError> {
@@ -99,7 +99,7 @@ impl Plan {
                 .collect();
             prefixes.sort();
             prefixes.dedup();
-            let rows = index::count(scene.view, scene.prefix, &prefixes, SAMPLE)?;
+            let rows = index::count(source.view, source.prefix, &prefixes, SAMPLE)?;
             if best.as_ref().is_none_or(|(fewest, _)| rows < *fewest) {
                 let plan = Self {
                     name: QueryPlan::Index(path.to_string()),

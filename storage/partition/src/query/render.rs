@@ -1,10 +1,12 @@
 //! Rows as JSON.
 
 use roost_model::TwinSection;
+use roost_model::limits::MAX_QUERY_ROW_BYTES;
 use roost_model::query::{Column, Lookup, Program, RootField, Slot, SortValue, Value};
 use roost_model::twin::{SectionJson, TwinDocument};
 use serde::ser::{Error as _, Serialize, SerializeMap, Serializer};
 
+use super::answer::QueryFailure;
 use super::row::Row;
 use crate::error::PartitionError;
 
@@ -23,20 +25,34 @@ pub(super) fn twin(row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
     .map(Some)
 }
 
-/// Columns whose values are defined.
+/// An object of the columns whose values are defined. Stops at the column that makes it too large.
 pub(super) fn columns(
     row: &Row<'_>,
     program: &Program,
     columns: &[Column<Slot>],
-) -> Result<Vec<u8>, PartitionError> {
-    json(&Columns {
-        row,
-        program,
-        columns,
-    })
+) -> Result<Vec<u8>, QueryFailure> {
+    let mut out = Vec::with_capacity(128);
+    out.push(b'{');
+    for Column { name, value } in columns {
+        let lookup = program.lookup(*value);
+        if !row.value(lookup).is_defined() {
+            continue;
+        }
+        if out.len() > 1 {
+            out.push(b',');
+        }
+        append_json(&mut out, name)?;
+        out.push(b':');
+        append_json(&mut out, &ValueAt { row, lookup })?;
+        if out.len() >= MAX_QUERY_ROW_BYTES {
+            return Err(QueryFailure::RowTooLarge);
+        }
+    }
+    out.push(b'}');
+    Ok(out)
 }
 
-/// The value at a path; `None` for what is undefined.
+/// The value at a path; `None` for an undefined value.
 pub(super) fn value(row: &Row<'_>, lookup: &Lookup) -> Result<Option<Vec<u8>>, PartitionError> {
     let whole = match row.value(lookup) {
         Value::Undefined => return Ok(None),
@@ -46,7 +62,7 @@ pub(super) fn value(row: &Row<'_>, lookup: &Lookup) -> Result<Option<Vec<u8>>, P
     };
     let text = match whole {
         Some(whole) => json(&whole),
-        None => json(&At { row, lookup }),
+        None => json(&ValueAt { row, lookup }),
     };
     text.map(Some)
 }
@@ -55,33 +71,17 @@ fn json(value: &impl Serialize) -> Result<Vec<u8>, PartitionError> {
     serde_json::to_vec(value).map_err(|error| PartitionError::row("twin", error))
 }
 
-struct Columns<'r> {
-    row: &'r Row<'r>,
-    program: &'r Program,
-    columns: &'r [Column<Slot>],
-}
-
-impl Serialize for Columns<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        for Column { name, value } in self.columns {
-            let lookup = self.program.lookup(*value);
-            if self.row.value(lookup).is_defined() {
-                let row = self.row;
-                map.serialize_entry(name, &At { row, lookup })?;
-            }
-        }
-        map.end()
-    }
+fn append_json(out: &mut Vec<u8>, value: &impl Serialize) -> Result<(), PartitionError> {
+    serde_json::to_writer(out, value).map_err(|error| PartitionError::row("twin", error))
 }
 
 /// A defined value.
-struct At<'r> {
+struct ValueAt<'r> {
     row: &'r Row<'r>,
     lookup: &'r Lookup,
 }
 
-impl Serialize for At<'_> {
+impl Serialize for ValueAt<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let row = self.row;
         let section = match self.lookup {
@@ -96,7 +96,7 @@ impl Serialize for At<'_> {
             Lookup::Tags(names) | Lookup::Desired(names) | Lookup::Reported(names) => {
                 match row.twin.lookup(section, names.iter().map(String::as_str)) {
                     Some(value) => value.serialize(serializer),
-                    None => added(row, section, names, serializer),
+                    None => serialize_system_member(row, section, names, serializer),
                 }
             }
             Lookup::Field(RootField::Properties) => {
@@ -111,8 +111,8 @@ impl Serialize for At<'_> {
     }
 }
 
-/// What the hub adds is no part of the section: `$version`, and `$metadata` with what lies in it.
-fn added<S: Serializer>(
+/// Serializes `$version`, `$metadata` or a path below it; these are not stored in the section.
+fn serialize_system_member<S: Serializer>(
     row: &Row<'_>,
     section: TwinSection,
     names: &[String],

@@ -1,4 +1,4 @@
-//! A row of the source: a twin, read where its bytes lie, and what is known of its identity.
+//! A row of the source: a zero-copy view of a twin, and the fields of its identity.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -7,7 +7,7 @@ use roost_model::query::{Elements, Lookup, Number, RootField, SortValue, Value};
 use roost_model::twin::Metadata;
 use roost_model::{Authentication, TwinRef, TwinSection};
 
-use super::Scene;
+use super::RowSource;
 use super::candidates::Candidate;
 use super::facts::Facts;
 use crate::error::PartitionError;
@@ -18,14 +18,14 @@ pub(super) struct Row<'a> {
     pub(super) twin: TwinRef<'a>,
     device: &'a str,
     module: Option<&'a str>,
-    scene: &'a Scene<'a>,
+    source: &'a RowSource<'a>,
     identity: Option<&'a [u8]>,
     facts: OnceCell<Option<Facts>>,
 }
 
 impl<'a> Row<'a> {
     pub(super) fn new(
-        scene: &'a Scene<'a>,
+        source: &'a RowSource<'a>,
         candidate: &Candidate<'a>,
     ) -> Result<Self, PartitionError> {
         let (device, module) = table::identity::split_key(candidate.key)?;
@@ -40,7 +40,7 @@ impl<'a> Row<'a> {
             twin,
             device,
             module,
-            scene,
+            source,
             identity: candidate.identity,
             facts: OnceCell::new(),
         })
@@ -52,10 +52,10 @@ impl<'a> Row<'a> {
 
     /// Read when first asked for. Trouble is noted at the scene, and reads as absent.
     pub(super) fn facts(&self) -> Option<&Facts> {
-        let read = || match self.scene.facts(self.key, self.identity) {
+        let read = || match self.source.facts(self.key, self.identity) {
             Ok(facts) => facts,
             Err(error) => {
-                self.scene.trouble.borrow_mut().get_or_insert(error);
+                self.source.first_error.borrow_mut().get_or_insert(error);
                 None
             }
         };
@@ -64,10 +64,10 @@ impl<'a> Row<'a> {
 
     /// Messages that wait for the identity. Trouble is noted at the scene, and reads as none.
     pub(super) fn waiting_messages(&self) -> u32 {
-        match self.scene.waiting_messages(self.key) {
+        match self.source.waiting_messages(self.key) {
             Ok(count) => count,
             Err(error) => {
-                self.scene.trouble.borrow_mut().get_or_insert(error);
+                self.source.first_error.borrow_mut().get_or_insert(error);
                 0
             }
         }
@@ -85,7 +85,7 @@ impl<'a> Row<'a> {
     }
 
     /// Where the value stands in an order.
-    pub(super) fn place(&self, lookup: &Lookup) -> SortValue {
+    pub(super) fn sort_value(&self, lookup: &Lookup) -> SortValue {
         SortValue::of(&self.value(lookup))
     }
 
@@ -94,15 +94,15 @@ impl<'a> Row<'a> {
             && first.starts_with('$')
             && section != TwinSection::Tags
         {
-            return self.added(section, first, &names[1..]);
+            return self.system_member(section, first, &names[1..]);
         }
         self.twin
             .lookup(section, names.iter().map(String::as_str))
             .map_or(Value::Undefined, Value::from)
     }
 
-    /// What the hub adds to a section.
-    fn added(&self, section: TwinSection, first: &str, names: &[String]) -> Value<'_> {
+    /// The value of a member that the hub adds to a section.
+    fn system_member(&self, section: TwinSection, first: &str, names: &[String]) -> Value<'_> {
         match (first, names) {
             ("$version", []) => {
                 let version = match section {
@@ -111,13 +111,15 @@ impl<'a> Row<'a> {
                 };
                 number(version)
             }
-            ("$metadata", names) => self.told(section, names).unwrap_or(Value::Undefined),
+            ("$metadata", names) => self
+                .metadata_value(section, names)
+                .unwrap_or(Value::Undefined),
             _ => Value::Undefined,
         }
     }
 
-    /// What `$metadata` says at a path in it.
-    fn told(&self, section: TwinSection, names: &[String]) -> Option<Value<'_>> {
+    /// The value at a path in `$metadata`.
+    fn metadata_value(&self, section: TwinSection, names: &[String]) -> Option<Value<'_>> {
         let (path, last) = match names.split_last() {
             Some((last, path)) if last.starts_with('$') => (path, last.as_str()),
             _ => (names, ""),
@@ -131,7 +133,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// `$metadata` of what lies at a path in a section.
+    /// `$metadata` of the property at a path in a section.
     pub(super) fn metadata(&self, section: TwinSection, path: &[String]) -> Option<Metadata<'a>> {
         Metadata::of(self.twin.section(section)).at(path.iter().map(String::as_str))
     }

@@ -10,8 +10,7 @@ use roost_model::query::{Output, Program};
 
 use super::answer::{QueryFailure, QueryPart, QuerySlice};
 use super::row::Row;
-use super::{Scene, render};
-use crate::error::PartitionError;
+use super::{RowSource, render};
 use groups::Groups;
 use ordered::Ordered;
 use rows::Rows;
@@ -36,19 +35,19 @@ impl<'s> Sink<'s> {
     }
 
     /// Takes a row that is in the answer; breaks when there is enough.
-    pub(super) fn take(
+    pub(super) fn add_row(
         &mut self,
         program: &Program,
         row: &Row<'_>,
     ) -> Result<ControlFlow<()>, QueryFailure> {
         match self {
-            Self::Rows(rows) => Ok(rows.take(program, row)?),
+            Self::Rows(rows) => rows.add_row(program, row),
             Self::Ordered(ordered) => {
-                ordered.take(program, row);
+                ordered.add_row(program, row);
                 Ok(ControlFlow::Continue(()))
             }
             Self::Groups(groups) => {
-                groups.take(program, row)?;
+                groups.add_row(program, row)?;
                 Ok(ControlFlow::Continue(()))
             }
         }
@@ -56,21 +55,21 @@ impl<'s> Sink<'s> {
 
     pub(super) fn finish(
         self,
-        scene: &Scene<'_>,
+        source: &RowSource<'_>,
         program: &Program,
     ) -> Result<QueryPart, QueryFailure> {
         match self {
             Self::Rows(rows) => Ok(rows.finish()),
-            Self::Ordered(ordered) => Ok(ordered.finish(scene, program)?),
+            Self::Ordered(ordered) => ordered.finish(source, program),
             Self::Groups(groups) => Ok(groups.finish()),
         }
     }
 }
 
 /// A row as JSON; `None` when its identity is gone.
-fn rendered(program: &Program, row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
+fn render_row(program: &Program, row: &Row<'_>) -> Result<Option<Vec<u8>>, QueryFailure> {
     match &program.output {
         Output::Rows(columns) => render::columns(row, program, columns).map(Some),
-        _ => render::twin(row),
+        _ => Ok(render::twin(row)?),
     }
 }

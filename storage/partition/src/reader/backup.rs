@@ -1,4 +1,4 @@
-//! What a backup reads; [`crate::backup`] has the format.
+//! Reads for a backup; [`crate::backup`] has the format.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use super::Reader;
 use crate::chunk;
 use crate::error::PartitionError;
 use crate::export::Export;
-use crate::moment::Moment;
+use crate::read_view::ReadView;
 use crate::table::{EVENT, OF_A_BACKUP, event};
 
 impl Reader {
@@ -32,14 +32,14 @@ impl Reader {
         bytes: usize,
     ) -> Result<Option<(Bytes, SequenceNumber)>, PartitionError> {
         let _guard = self.shared.export_guard();
-        let moment = self.read(|rows, _| Moment::new(rows.store.view(), rows.prefix, self.id))?;
-        let from = range.start.max(moment.events().start);
+        let view = self.read(|rows, _| ReadView::new(rows.store.view(), rows.prefix, self.id))?;
+        let from = range.start.max(view.events().start);
         if from >= range.end {
             return Ok(None);
         }
         let mut page = BytesMut::with_capacity(bytes + bytes / 4);
         let mut next = from;
-        moment.walk(EVENT, &event::tail(from), |tail, value| {
+        view.walk(EVENT, &event::tail(from), |tail, value| {
             let header = BatchHeader::decode(value).ok();
             let Some(header) = header.filter(|header| header.base_sequence == next) else {
                 return false;

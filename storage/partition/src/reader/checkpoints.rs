@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Reader;
 use crate::error::PartitionError;
-use crate::op::Checkpoint;
+use crate::table::checkpoint::Checkpoint;
 use crate::table::{self, CHECKPOINT};
 
 impl Reader {

@@ -42,9 +42,9 @@ impl Reader {
         row.appended_bytes - row.trimmed_bytes
     }
 
-    /// Whether the disk could have much room back that trimmed events take up; the next flush gives it back.
-    pub fn owes_room(&self) -> bool {
-        self.shared.owes_room(&self.row())
+    /// Whether trimmed events take up enough disk space for the next flush to compact them.
+    pub fn needs_compaction(&self) -> bool {
+        self.shared.needs_compaction(&self.row())
     }
 
     /// The events from `from` on, or from the oldest that is kept. The first batch is cut so that it
@@ -75,7 +75,7 @@ impl Reader {
                     at = batch.header.next_sequence();
                     continue;
                 }
-                let batch = cut(batch, at, max_events - events)?;
+                let batch = slice_batch(batch, at, max_events - events)?;
                 if batch.header.base_sequence != at {
                     return Err(PartitionError::EventMissing(at));
                 }
@@ -132,8 +132,8 @@ impl Reader {
         })
     }
 
-    /// The first place from which on the kept records have at most `max_bytes`, as far as marks tell;
-    /// the begin of the stream if that is so already.
+    /// The first sequence number from which the retained records have at most `max_bytes`, to the precision
+    /// of marks; the start of the stream if all of them fit.
     pub(crate) fn sequence_within(&self, max_bytes: u64) -> Result<SequenceNumber, PartitionError> {
         self.read(|rows, row| {
             if row.appended_bytes - row.trimmed_bytes <= max_bytes {
@@ -154,7 +154,7 @@ impl Reader {
 
 /// The part of a batch that begins at `from` and has at most `max` events. A batch that begins later is
 /// cut at its end only.
-fn cut(
+fn slice_batch(
     batch: StoredBatch,
     from: SequenceNumber,
     max: usize,

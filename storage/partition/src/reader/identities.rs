@@ -37,8 +37,8 @@ impl Reader {
         Ok(record.map(|record| self.with_session(record, &key)))
     }
 
-    /// Why an identity must not be created, for the sake of its id; nothing where it is there already. Leaders ask
-    /// before they propose: what creates identities does not look at this, so that all releases apply it alike.
+    /// The reason why an id is refused for a new identity; `None` for an existing one. Leaders check this
+    /// before they propose. `apply` does not, so that all releases apply an entry alike.
     ///
     /// # Errors
     /// A database error, a damaged row.
@@ -151,7 +151,7 @@ impl Reader {
         }
     }
 
-    /// A session keeps some of what is known of the identity to itself until it ends.
+    /// Completes the identity's record with the fields that a session writes there only when it ends.
     fn with_session(&self, mut record: IdentityRecord, key: &[u8]) -> IdentityRecord {
         if let Some(session) = self.shared.sessions.read().get(key) {
             session.complete(&mut record);

@@ -1,4 +1,4 @@
-//! Imports of what is there already.
+//! Imports of identities that exist already.
 
 use roost_model::{Identity, Precondition};
 

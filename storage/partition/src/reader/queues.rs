@@ -10,29 +10,29 @@ use crate::table::queue::{self, QueueHeader};
 use crate::table::rows::Rows;
 use crate::table::{QUEUE, QUEUE_EXPIRY, queue_expiry};
 
-/// A message of a queue, as somebody who only looks sees it.
+/// A queued message, read without locking it.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct WaitingMessage {
     /// Its number.
     pub sequence: u64,
     /// How it stands.
     pub message: QueuedMessage,
-    /// What it says.
+    /// The message's content.
     pub content: Event,
 }
 
-/// A dead letter, and what it says.
+/// A dead letter with its content.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct KeptLetter {
+pub struct DeadLetterView {
     /// The number of its message.
     pub sequence: u64,
     /// Why and when it was given up.
     pub letter: DeadLetter,
-    /// What it says.
+    /// The message's content.
     pub content: Event,
 }
 
-/// What waits in a partition.
+/// The counts of a partition's queues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct QueueStatistics {
     /// Messages in queues.
@@ -104,7 +104,7 @@ impl Reader {
         after: Option<u64>,
         most: usize,
         max_bytes: usize,
-    ) -> Result<Vec<KeptLetter>, PartitionError> {
+    ) -> Result<Vec<DeadLetterView>, PartitionError> {
         let key = identity_key(identity);
         let header = self.queue_header(identity)?;
         let first = after.map_or(header.first_dead, |after| {
@@ -119,7 +119,7 @@ impl Reader {
                 if let Some(content) = content(rows, &key, sequence)? {
                     bytes += content.size();
                     let letter = queue::decode_dead_letter(&value)?;
-                    letters.push(KeptLetter {
+                    letters.push(DeadLetterView {
                         sequence,
                         letter,
                         content,
@@ -133,7 +133,7 @@ impl Reader {
         })
     }
 
-    /// What a message says; none when it is gone.
+    /// A message's content; `None` when the message is gone.
     ///
     /// # Errors
     /// A database error, a damaged row.

@@ -5,14 +5,14 @@ use roost_model::Identity;
 
 use super::Reader;
 use crate::error::PartitionError;
-use crate::moment::Moment;
+use crate::read_view::ReadView;
 use crate::shared::ExportGuard;
 use crate::table::{self, IDENTITY, TWIN};
 
-/// The registry as it was when the view was made. While it lives, the disk keeps what it shows.
+/// The registry as it was when the view was made. While it lives, its rows stay on disk.
 #[derive(Debug)]
 pub struct RegistryView {
-    moment: Moment,
+    view: ReadView,
     /// Where it goes on; none when it is over.
     from: Option<Vec<u8>>,
     _guard: ExportGuard,
@@ -34,9 +34,9 @@ impl Reader {
     /// A database error, damaged rows.
     pub fn registry_view(&self, after: Option<&Identity>) -> Result<RegistryView, PartitionError> {
         let guard = self.shared.export_guard();
-        let moment = self.read(|rows, _| Moment::new(rows.store.view(), rows.prefix, self.id))?;
+        let view = self.read(|rows, _| ReadView::new(rows.store.view(), rows.prefix, self.id))?;
         Ok(RegistryView {
-            moment,
+            view,
             from: Some(after.map(table::identity::after).unwrap_or_default()),
             _guard: guard,
         })
@@ -55,7 +55,7 @@ impl RegistryView {
         let mut records = Vec::new();
         let mut size = 0;
         let mut next = None;
-        self.moment.walk(IDENTITY, &from, |tail, record| {
+        self.view.walk(IDENTITY, &from, |tail, record| {
             if size >= bytes {
                 next = Some(tail.to_vec());
                 return false;
@@ -71,7 +71,7 @@ impl RegistryView {
                 self.from = Some(tail);
                 break;
             }
-            let twin = self.moment.get(TWIN, &tail)?;
+            let twin = self.view.get(TWIN, &tail)?;
             size += record.len() + twin.as_ref().map_or(0, |twin| twin.len());
             rows.push(RegistryRow { record, twin });
         }

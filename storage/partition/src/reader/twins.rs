@@ -3,8 +3,8 @@
 use roost_model::{Identity, Twin, identity_key};
 
 use super::Reader;
+use crate::desired_change::DesiredChange;
 use crate::error::PartitionError;
-use crate::op::DesiredChange;
 use crate::table::{self, TWIN};
 
 impl Reader {
@@ -24,6 +24,6 @@ impl Reader {
     /// those whose devices were subscribed. Does not touch the disk.
     pub fn desired_changes(&self, identity: &Identity, version: u64) -> Option<Vec<DesiredChange>> {
         let key = identity_key(identity);
-        self.shared.recent.read().behind(&key, version)
+        self.shared.desired_changes.read().behind(&key, version)
     }
 }

@@ -1,11 +1,19 @@
 //! Rows of consumer groups' checkpoints.
 
-use roost_model::codec;
+use roost_model::{SequenceNumber, Timestamp, codec};
 
 use crate::error::PartitionError;
-use crate::op::Checkpoint;
 
 const VERSION: u8 = 1;
+
+/// How far a consumer group has read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct Checkpoint {
+    /// As the group set it.
+    pub sequence: SequenceNumber,
+    /// When the checkpoint was set.
+    pub updated_at: Timestamp,
+}
 
 pub(crate) fn encode(checkpoint: &Checkpoint) -> Vec<u8> {
     codec::encode(VERSION, checkpoint)

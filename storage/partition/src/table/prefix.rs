@@ -1,4 +1,4 @@
-//! What every key of one copy of a group's data begins with.
+//! The key prefix of one copy of a group's data.
 
 use roost_engine::GroupId;
 
@@ -37,7 +37,7 @@ impl Prefix {
         key
     }
 
-    /// What follows the prefix in a key of this copy.
+    /// A key of this copy without its prefix.
     pub(crate) fn tail<'k>(&self, key: &'k [u8]) -> &'k [u8] {
         key.strip_prefix(&self.bytes).unwrap_or_default()
     }

@@ -24,8 +24,7 @@ const DEAD_LETTER: u8 = 4;
 /// The number of a message: given out in log order, never reused in its partition.
 pub(crate) type Sequence = u64;
 
-/// What is known of a queue without looking at its messages. A queue without messages and dead
-/// letters has no row.
+/// The counters of a queue. A queue without messages and dead letters has no row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, bincode::Encode, bincode::Decode)]
 pub(crate) struct QueueHeader {
     /// No message has a lower number.
@@ -86,8 +85,7 @@ pub(crate) fn sequence_of(tail: &[u8]) -> Result<Sequence, PartitionError> {
         .ok_or_else(|| PartitionError::row("queue", "a key without a number"))
 }
 
-/// Splits a tail into the identity's key, the row's kind and what follows. For checks that look at all
-/// rows.
+/// Splits a tail into the identity's key, the row's kind and the rest. For checks that look at all rows.
 pub(crate) fn split_tail(tail: &[u8]) -> Option<(&[u8], RowKind)> {
     let at = tail
         .iter()
@@ -104,7 +102,7 @@ pub(crate) fn split_tail(tail: &[u8]) -> Option<(&[u8], RowKind)> {
     Some((identity, kind))
 }
 
-/// What a row of the table is.
+/// The kinds of rows in the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowKind {
     Header,

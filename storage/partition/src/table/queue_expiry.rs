@@ -1,5 +1,5 @@
 //! Rows that name messages by the time at which they expire: `time u64 BE, sequence u64 BE, identity
-//! key`. So what is due is found without looking at what is not.
+//! key`. A sweep thus reads only the rows that are due.
 
 use roost_model::{Identity, Timestamp};
 
@@ -17,12 +17,12 @@ pub(crate) fn tail(expires_at: Timestamp, sequence: Sequence, identity_key: &[u8
     tail
 }
 
-/// The first tail of what expires at or after a moment.
+/// The first tail of the messages that expire at or after a moment.
 pub(crate) fn from(at: Timestamp) -> [u8; 8] {
     at.as_millis().to_be_bytes()
 }
 
-/// The first tail of what expires after a moment.
+/// The first tail of the messages that expire after a moment.
 pub(crate) fn after(at: Timestamp) -> [u8; 8] {
     at.as_millis().saturating_add(1).to_be_bytes()
 }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_expires_earlier_comes_first_and_reads_back() {
+    fn an_earlier_expiry_comes_first_and_reads_back() {
         let identity: Identity = "dev/mod".parse().unwrap();
         let key = identity_key(&identity);
         let (early, late) = (tail(Timestamp(9), 300, &key), tail(Timestamp(10), 2, &key));

@@ -8,9 +8,9 @@ use roost_model::{
 };
 
 use super::*;
-use crate::op::Checkpoint;
 use crate::position::Position;
 use crate::session::SessionState;
+use crate::table::checkpoint::Checkpoint;
 use crate::table::mark::Mark;
 use crate::table::partition_row::PartitionRow;
 use crate::will::Will;

@@ -1,12 +1,16 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use roost_engine::GroupId;
 use roost_model::{SequenceNumber, Timestamp};
 
 use super::history::{entries, live};
-use super::support::{GROUP, PARTITION, Replica, id, settings};
+use super::support::{PARTITION, Replica, id};
 use crate::table::{CHECKPOINT, FEEDBACK, QUEUE, QUEUE_EXPIRY};
-use crate::{BackupCounts, BackupRow, Partition, PartitionBackup, TrimEvents, fork};
+use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork};
+
+/// A group of a hub whose events are in a shard, unlike those of the source.
+const TARGET: GroupId = GroupId(7 << 16 | 2);
 
 /// Backs a replica up into a new one, a batch of events at a time, with `meanwhile` done to it before each.
 fn restored(
@@ -16,7 +20,7 @@ fn restored(
     let mut target = Replica::new();
     let write = |rows: Vec<BackupRow>| {
         rows.iter().for_each(|row| row.check().unwrap());
-        BackupRow::write_all(&rows, &target.store, GROUP).unwrap();
+        BackupRow::write_all(&rows, &target.store, TARGET).unwrap();
     };
     let mut backup = PartitionBackup::new(PARTITION);
     let mut export = source.reader().backup_rows().unwrap();
@@ -31,9 +35,9 @@ fn restored(
         };
         write(backup.read_events(page).unwrap());
     }
-    backup.finish_restore(&target.store, GROUP).unwrap();
-    fork(&target.store, GROUP, PARTITION, Bytes::new(), source.now).unwrap();
-    target.partition = Partition::open(target.store.clone(), GROUP, PARTITION, settings()).unwrap();
+    backup.finish_restore(&target.store, TARGET).unwrap();
+    fork(&target.store, TARGET, PARTITION, Bytes::new(), source.now).unwrap();
+    target.switch_to(TARGET);
     target.now = source.now;
     target.assert_sound();
     let mut counts = BackupCounts::default();
@@ -53,13 +57,13 @@ fn four_events() -> Replica {
 }
 
 #[test]
-fn what_comes_during_a_backup_is_not_in_it() {
+fn an_event_stored_during_a_backup_is_not_in_it() {
     let target = restored(&mut four_events(), |source, _| source.say("dev", "late"));
     assert_eq!(target.bodies(), ["0", "1", "2", "3"]);
 }
 
 #[test]
-fn what_retention_drops_ahead_of_a_backup_leaves_no_hole() {
+fn a_trim_ahead_of_a_backup_leaves_no_hole() {
     for (before, kept) in [(1, &["0", "1", "2", "3"][..]), (3, &["3"]), (4, &[])] {
         let target = restored(&mut four_events(), |source, at| {
             if at == SequenceNumber(1) {

@@ -18,7 +18,7 @@ fn sequence(number: u64) -> SequenceNumber {
 }
 
 #[test]
-fn what_is_replicated_is_what_is_stored() {
+fn the_replicated_bytes_are_the_stored_bytes() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;

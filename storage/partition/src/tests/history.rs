@@ -142,7 +142,7 @@ pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
         1 => any::<u8>().prop_map(Entry::Membership),
         30 => commands,
     ];
-    // Something to begin with, so that most steps find somebody.
+    // Initial identities, so that most steps find one.
     let start = Entry::Commands {
         pause: 1,
         steps: (0..NAMES.len())

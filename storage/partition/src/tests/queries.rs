@@ -155,7 +155,7 @@ fn projections_show_values_and_leave_out_what_is_undefined() {
 }
 
 #[test]
-fn what_the_hub_adds_is_shown_as_in_the_twin() {
+fn system_members_are_shown_as_in_the_twin() {
     let replica = hub();
     let whole = ask(&replica, "SELECT * FROM devices WHERE deviceId = 'c'");
     let metadata = |section: &str| whole[0]["properties"][section]["$metadata"].clone();
@@ -343,6 +343,35 @@ fn more_groups_than_there_may_be_are_refused() {
     let program = Program::compile(&query);
     let refused = replica.reader().query(&program, &slice(), &|| true);
     assert!(matches!(refused, Err(QueryFailure::TooManyGroups { .. })));
+}
+
+#[test]
+fn a_row_that_repeats_a_large_section_too_often_is_refused() {
+    let mut replica = Replica::new();
+    replica.create("a");
+    let members: Vec<_> = (0..2000).map(|key| format!(r#""k{key}":true"#)).collect();
+    replica.desire("a", &format!("{{{}}}", members.join(",")));
+    for clause in ["", "ORDER BY deviceId", "GROUP BY properties.desired"] {
+        let select = |times| {
+            let columns: Vec<_> = (0..times)
+                .map(|n| format!("properties.desired AS c{n}"))
+                .collect();
+            let query = format!("SELECT {} FROM devices {clause}", columns.join(","));
+            let program = Program::compile(&Query::parse(&query).unwrap());
+            replica
+                .reader()
+                .query(&program, &slice(), &|| true)
+                .map(drop)
+        };
+        select(3).unwrap();
+        assert_eq!(
+            select(100).unwrap_err().to_string(),
+            format!(
+                "a row of the answer is larger than {} MiB; select fewer or smaller columns",
+                roost_model::limits::MAX_QUERY_ROW_BYTES >> 20
+            )
+        );
+    }
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn as_many_messages_wait_as_may_and_one_more_is_refused() {
         Rejection::QueueFull.code(),
         ErrorCode::DeviceMaximumQueueDepthExceeded
     );
-    // What the device holds counts until it is settled.
+    // A locked message counts until it is settled.
     let token = replica.receive("dev");
     assert_eq!(replica.reject(message("dev", "e")), Rejection::QueueFull);
     replica.settle("dev", token, Settlement::Complete).unwrap();
@@ -221,7 +221,7 @@ fn the_oldest_dead_letter_makes_room_for_the_newest() {
 }
 
 #[test]
-fn what_has_expired_is_not_delivered_but_told() {
+fn an_expired_message_is_not_delivered_and_causes_feedback() {
     let mut replica = with_device();
     let mut soon = message("dev", "soon");
     soon.expires_at = Some(Timestamp(replica.now.0 + 10));
@@ -271,7 +271,7 @@ fn a_sweep_gives_up_what_is_due_and_not_what_is_held() {
         2
     );
     replica.assert_sound();
-    // Who holds it in time has processed it.
+    // A receiver that holds it in time has processed it.
     let fate = replica.settle("dev", token, Settlement::Complete);
     assert_eq!(fate, Ok(Fate::Completed));
     replica.assert_sound();
@@ -338,7 +338,7 @@ fn a_message_is_locked_for_the_waiting_session_in_the_write_that_stores_it() {
 }
 
 #[test]
-fn what_a_lost_session_held_goes_to_the_next_one_at_once() {
+fn a_message_that_a_lost_session_held_goes_to_the_next_one_at_once() {
     let mut replica = with_device();
     let first = replica.attach("dev").epoch;
     replica.enqueue("dev", "a");
@@ -355,7 +355,7 @@ fn what_a_lost_session_held_goes_to_the_next_one_at_once() {
 }
 
 #[test]
-fn what_a_lost_session_acknowledged_late_is_completed_if_nobody_else_has_it() {
+fn a_message_that_a_lost_session_acknowledged_late_is_completed_if_nobody_else_has_it() {
     let mut replica = with_device();
     let epoch = replica.attach("dev").epoch;
     replica.enqueue("dev", "a");

@@ -5,7 +5,7 @@ use super::history::{Entry, Kind, Step, entries, live};
 use super::support::{GROUP, PARTITION, Replica, id, record, settings};
 use crate::{Partition, Payload, Position};
 
-/// What befalls a replica after some entries.
+/// A fault that hits a replica after some entries.
 #[derive(Debug, Clone, Copy)]
 enum Incident {
     None,

@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use roost_model::{SequenceNumber, Timestamp};
 
+use super::support::disk::noise;
 use super::support::{Replica, record};
 use crate::retention::trim_point;
 use crate::{Outcome, TrimEvents};
@@ -185,47 +186,21 @@ fn trimmed_events_are_back_after_a_crash_before_the_flush() {
     after.assert_equals(&replica);
 }
 
-/// Bytes of a folder's files.
-fn bytes(folder: &std::path::Path) -> u64 {
-    let files = std::fs::read_dir(folder).unwrap().flatten();
-    files
-        .map(|file| file.metadata().map_or(0, |file| file.len()))
-        .sum()
-}
-
 #[test]
 fn much_that_was_trimmed_leaves_the_disk_though_nothing_more_comes() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
-    let mut random = 1u64;
     for sequence in 1..=300 {
-        let letters = (0..80_000).map(|_| {
-            random = random
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            // Hardly any of it can be compressed away.
-            char::from_u32(32 + (random >> 58) as u32).unwrap()
-        });
-        let body: String = letters.collect();
+        let body = noise(sequence, 80_000);
         replica.append(&[record("dev", epoch, sequence, &body)]);
     }
     let flusher = replica.partition.flusher();
     flusher.flush().unwrap();
-    let folder = replica.dir.path().join("state");
-    let full = bytes(&folder);
+    let full = replica.disk_bytes();
     trim(&mut replica, 1000);
-    assert!(replica.reader().owes_room());
+    assert!(replica.reader().needs_compaction());
     flusher.flush().unwrap();
-    assert!(!replica.reader().owes_room());
-    // Files are deleted by threads of the database.
-    let patience = std::time::Instant::now() + Duration::from_secs(30);
-    while bytes(&folder) > full / 4 {
-        assert!(
-            std::time::Instant::now() < patience,
-            "{} of {full}",
-            bytes(&folder)
-        );
-        std::thread::yield_now();
-    }
+    assert!(!replica.reader().needs_compaction());
+    replica.await_disk_bytes_below(full / 4);
 }

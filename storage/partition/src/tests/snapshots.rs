@@ -185,7 +185,7 @@ fn the_snapshot_of_another_partition_is_refused() {
 }
 
 #[test]
-fn what_a_group_clears_leaves_the_next_groups_pointer_alone() {
+fn clearing_a_group_leaves_the_next_groups_pointer_alone() {
     let donor = donor();
     let mut replica = Replica::new();
     let next = roost_engine::GroupId(GROUP.0 + 1);
@@ -207,7 +207,7 @@ fn what_a_group_clears_leaves_the_next_groups_pointer_alone() {
     assert_eq!(open(next).dump(), rows, "after the end of the group");
 }
 
-/// What can happen to a stream under way.
+/// A corruption of a stream in transit.
 #[derive(Debug, Clone)]
 enum Damage {
     Flip { chunk: usize, byte: usize, bit: u8 },

@@ -80,7 +80,7 @@ fn a_clean_session_neither_finds_nor_leaves_subscriptions() {
 }
 
 #[test]
-fn what_a_subscribed_device_was_to_be_told_can_be_told_again() {
+fn notifications_of_a_subscribed_device_can_be_sent_again() {
     let mut replica = Replica::new();
     replica.create("dev");
     let wanted = Channels::NONE.with(Channel::DesiredProperties);

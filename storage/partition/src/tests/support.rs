@@ -1,5 +1,6 @@
 //! A replica in a temporary directory, and short words for what tests say.
 
+pub(super) mod disk;
 pub(super) mod queues;
 
 use std::path::{Path, PathBuf};
@@ -32,7 +33,7 @@ pub(super) struct Replica {
     pub(super) store: StateStore,
     pub(super) log: Vec<(Position, Payload)>,
     pub(super) now: Timestamp,
-    /// What the hub says of itself.
+    /// The settings for the hub's own events.
     pub(super) hub: Option<HubEvents>,
     /// Last, so that the database is closed before its directory goes.
     pub(super) dir: TempDir,
@@ -77,14 +78,19 @@ impl Replica {
         }
     }
 
-    /// What is on the disk at this moment, opened as if the process had died.
+    /// The files of this moment, opened as if the process had died.
     pub(super) fn crashed(&self) -> Self {
         let dir = TempDir::new().unwrap();
-        copy_stable(&self.dir.path().join("state"), &dir.path().join("state"));
+        disk::copy_stable(&self.dir.path().join("state"), &dir.path().join("state"));
         let mut replica = Self::in_directory(dir);
         replica.log.clone_from(&self.log);
         replica.now = self.now;
         replica
+    }
+
+    /// Closes the partition, and opens that of another group in the same store.
+    pub(super) fn switch_to(&mut self, group: GroupId) {
+        self.partition = Partition::open(self.store.clone(), group, PARTITION, settings()).unwrap();
     }
 
     pub(super) fn reader(&self) -> Reader {
@@ -413,43 +419,6 @@ pub(super) fn append(records: &[Bytes]) -> AppendEvents {
         count,
         records: records.concat().into(),
     }
-}
-
-/// Copies a database directory while background work may go on: again, until nothing moved meanwhile.
-fn copy_stable(from: &Path, to: &Path) {
-    while !copy_once(from, to) {
-        std::fs::remove_dir_all(to).unwrap();
-    }
-}
-
-fn copy_once(from: &Path, to: &Path) -> bool {
-    let before = manifest(from);
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        // A file that vanished shows in the manifest.
-        let _ = std::fs::copy(entry.path(), to.join(entry.file_name()));
-    }
-    manifest(from) == before
-}
-
-/// Name and length of the files that tell which others there are.
-fn manifest(dir: &Path) -> Vec<(String, u64)> {
-    let mut files: Vec<_> = std::fs::read_dir(dir)
-        .unwrap()
-        .filter_map(|entry| {
-            let entry = entry.ok()?;
-            let name = entry.file_name().into_string().ok()?;
-            let tells = name.starts_with("MANIFEST") || name == "CURRENT";
-            if tells {
-                Some((name, entry.metadata().ok()?.len()))
-            } else {
-                None
-            }
-        })
-        .collect();
-    files.sort();
-    files
 }
 
 /// `tags.a` and the like.

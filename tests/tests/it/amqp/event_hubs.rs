@@ -172,7 +172,7 @@ async fn a_question_may_bring_its_token_along() {
 
     let (status, told, _) = ask(&mut peer, partition().string("partition", "99"));
     assert_eq!(status, Value::Int(404));
-    assert!(told.contains("partitions are 0 to 15"), "{told}");
+    assert!(told.contains("partitions are 0 to 3"), "{told}");
     let old = read("com.microsoft:eventhub", "iothub-ehub-old-1-2");
     let (status, told, _) = ask(&mut peer, old.string("security_token", token()));
     assert_eq!(status, Value::Int(404));

@@ -12,7 +12,7 @@ use crate::fixture::{RawAmqp, SOON, event_stream, leave, node, owner};
 
 const STOLEN: &str = "amqp:link:stolen";
 const LIMIT: &str = "amqp:resource-limit-exceeded";
-const PARTITION: u16 = 5;
+const PARTITION: u16 = 3;
 const MOST: u32 = 5;
 
 /// A connection of the hub's owner at the node with this index.

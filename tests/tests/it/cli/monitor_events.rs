@@ -49,5 +49,5 @@ async fn events_are_printed_from_the_beginning_and_live() {
     assert!(told.contains("three") && !told.contains("two"), "{told}");
 
     let unknown = ["monitor-events", "--partition", "99"];
-    assert_refused(&unknown, "there is no partition 99; the hub has 16").await;
+    assert_refused(&unknown, "there is no partition 99; the hub has 4").await;
 }

@@ -83,7 +83,7 @@ async fn a_link_to_nothing_and_one_in_the_wrong_direction_are_told_apart() {
 #[tokio::test]
 async fn a_reader_with_a_lower_owner_level_is_kept_out_and_one_that_is_there_gives_way() {
     let mut peer = back_end(1);
-    let address = group_at(1, "errors-levels", 5).await;
+    let address = group_at(1, "errors-levels", 2).await;
     let with_level = |handle: u32, level: i64| Attach {
         properties: Some(Map::new().symbol("com.microsoft:epoch", level)),
         ..frames::attach(handle, Role::Receiver, &address)

@@ -24,6 +24,18 @@ pub(super) fn blank(text: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
+/// Only the comments of the text, on their original lines.
+pub(super) fn comments(text: &str) -> String {
+    let (bytes, mut out, mut at) = (text.as_bytes(), Vec::new(), 0);
+    while at < bytes.len() {
+        let piece = &bytes[at..literal_end(bytes, at).clamp(at + 1, bytes.len())];
+        let is_comment = matches!(piece, [b'/', _, ..]);
+        out.extend(piece.iter().filter(|&&b| is_comment || b == b'\n'));
+        at += piece.len();
+    }
+    String::from_utf8_lossy(&out).into_owned()
+}
+
 /// Where the comment or literal that starts at `at` ends; `at` when none starts there.
 fn literal_end(bytes: &[u8], at: usize) -> usize {
     let rest = &bytes[at..];

@@ -43,7 +43,7 @@ impl Source {
     }
 }
 
-/// What of a file is in the product, and what is test code; comments and literals are blank in both.
+/// A file's product code and its test code; comments and literals are blank in both.
 #[derive(Debug)]
 pub(crate) struct Halves {
     /// Path relative to the root.
@@ -58,24 +58,40 @@ impl Halves {
         let of = |path: PathBuf| {
             let text = std::fs::read_to_string(tree::root().join(&path))
                 .unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()));
-            let blanked = lexer::blank(&text);
-            let (product, tests) = if is_test(&path) || path.starts_with("chaos") {
-                (String::new(), blanked)
-            } else {
-                let (product, _) = without_inline_tests(&blanked);
-                // What was blanked in the one is what the other consists of.
-                let tests = blanked.bytes().zip(product.bytes());
-                let tests = tests.map(|(all, kept)| if all == kept { b' ' } else { all });
-                let tests = String::from_utf8_lossy(&tests.collect::<Vec<_>>()).into_owned();
-                (product, tests)
-            };
-            Self {
-                path,
-                product,
-                tests,
-            }
+            Self::of(path, &text)
         };
         tree::rust_files().into_iter().map(of).collect()
+    }
+
+    /// The modules that the file declares as `#[cfg(test)] mod name;`, as paths without an ending.
+    pub(super) fn test_modules(&self) -> impl Iterator<Item = PathBuf> {
+        let folder = match self.path.ends_with("lib.rs") {
+            true => self.path.with_file_name(""),
+            false => self.path.with_extension(""),
+        };
+        let declarations = self.tests.split(" mod ").skip(1);
+        let names =
+            declarations.filter_map(|rest| rest.split_whitespace().next()?.strip_suffix(';'));
+        names.map(move |name| folder.join(name))
+    }
+
+    pub(super) fn of(path: PathBuf, text: &str) -> Self {
+        let blanked = lexer::blank(text);
+        let (product, tests) = if is_test(&path) || path.starts_with("chaos") {
+            (String::new(), blanked)
+        } else {
+            let (product, _) = without_inline_tests(&blanked);
+            // The test code is everything that was blanked in the product code.
+            let tests = blanked.bytes().zip(product.bytes());
+            let tests = tests.map(|(all, kept)| if all == kept { b' ' } else { all });
+            let tests = String::from_utf8_lossy(&tests.collect::<Vec<_>>()).into_owned();
+            (product, tests)
+        };
+        Self {
+            path,
+            product,
+            tests,
+        }
     }
 }
 
@@ -95,7 +111,7 @@ fn is_test(path: &Path) -> bool {
     in_tests_folder || path.file_name().is_some_and(|name| name == "tests.rs")
 }
 
-/// Blanks the braces of `#[cfg(test)] mod … { … }` and counts the lines that they span.
+/// Blanks the items under `#[cfg(test)]` and counts the lines that they span.
 fn without_inline_tests(blanked: &str) -> (String, usize) {
     const MARK: &str = "#[cfg(test)]";
     let mut kept = blanked.to_owned();
@@ -104,11 +120,7 @@ fn without_inline_tests(blanked: &str) -> (String, usize) {
     while let Some(offset) = kept[from..].find(MARK) {
         let start = from + offset;
         from = start + MARK.len();
-        let open = kept[from..].find(['{', ';']).map(|offset| from + offset);
-        // `#[cfg(test)] mod tests;` names another file; anything with a body is test code.
-        if let Some(open) = open.filter(|&open| kept.as_bytes()[open] == b'{')
-            && let Some(end) = function::block_end(&kept, open)
-        {
+        if let Some(end) = item_end(&kept, from) {
             removed += kept[start..end].matches('\n').count() + 1;
             let blank: String = kept[start..end]
                 .chars()
@@ -118,6 +130,22 @@ fn without_inline_tests(blanked: &str) -> (String, usize) {
         }
     }
     (kept, removed)
+}
+
+/// The end of the item at `from`: its semicolon or its block. `None` for a field or a variant.
+fn item_end(blanked: &str, from: usize) -> Option<usize> {
+    let mut depth = 0;
+    for (offset, sign) in blanked[from..].char_indices() {
+        match sign {
+            '(' | '[' => depth += 1,
+            ')' | ']' => depth -= 1,
+            ';' if depth == 0 => return Some(from + offset + 1),
+            '{' => return function::block_end(blanked, from + offset),
+            '}' => break,
+            _ => {}
+        }
+    }
+    None
 }
 
 #[test]
@@ -139,4 +167,13 @@ fn inline_tests_are_the_other_half() {
         .unwrap();
     assert!(names(&limits.product, "MAX_ID_CHARS") && !names(&limits.tests, "MAX_ID_CHARS"));
     assert!(names(&limits.tests, "assert_eq") && !names(&limits.product, "assert_eq"));
+}
+
+#[test]
+fn a_module_that_is_declared_for_tests_only_is_found() {
+    let text = "mod kept;\n#[cfg(test)]\nmod samples;\n#[cfg(test)]\nmod tests {}";
+    for (file, module) in [("src/lib.rs", "src/samples"), ("src/a.rs", "src/a/samples")] {
+        let found = Vec::from_iter(Halves::of(file.into(), text).test_modules());
+        assert_eq!(found, [Path::new(module)]);
+    }
 }

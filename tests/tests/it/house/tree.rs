@@ -33,7 +33,8 @@ pub(super) fn text_files() -> Vec<PathBuf> {
     files
 }
 
-fn all_files() -> Vec<PathBuf> {
+/// Every file, relative to the root.
+pub(super) fn all_files() -> Vec<PathBuf> {
     let root = root();
     let mut files = Vec::new();
     let mut folders = vec![root.clone()];

@@ -272,7 +272,7 @@ async fn unknown_paths_methods_and_parameters_are_told() {
     }
     let valueless = "/messages/events/partitions/0?from=sequence";
     expect(valueless, get(valueless), 400, "ArgumentNull", 400_005).await;
-    for partition in ["16", "65536", "first"] {
+    for partition in ["4", "65536", "first"] {
         let path = format!("/messages/events/partitions/{partition}");
         let status = get(&path).send().await.unwrap().status().as_u16();
         assert!(matches!(status, 400 | 404), "{path}: {status}");

@@ -71,6 +71,13 @@ GET    /admin/cluster/partitions/{p}/checksums                         O
 POST   /admin/cluster/nodes                                            O
 DELETE /admin/cluster/nodes/{id}                                       O
 POST   /admin/cluster/upgrade                                          O
+POST   /admin/cluster/key                                              O
+GET    /admin/hubs                                                     O
+POST   /admin/hubs                                                     O
+DELETE /admin/hubs/{name}                                              O
+GET    /admin/hub/certificate                                          O
+PUT    /admin/hub/certificate                                          O
+DELETE /admin/hub/certificate                                          O
 GET    /admin/hub                                                      O
 PATCH  /admin/hub                                                      O
 GET    /admin/policies                                                 O
@@ -98,8 +105,8 @@ from  /messages/servicebound/feedback              O S
 from  stream/ConsumerGroups/$Default/Partitions/0  O S
 ";
 
-/// Needs nothing but the right, and cannot be taken back.
-const NOT_CALLED: (&str, &str) = ("POST", "/admin/cluster/upgrade");
+/// These routes need nothing but the right, and cannot be taken back.
+const NOT_CALLED: [&str; 2] = ["/admin/cluster/upgrade", "/admin/cluster/key"];
 
 /// No identity has this entity tag: whoever may delete one does not.
 const NO_VERSION: &str = "\"bm9uZQ==\"";
@@ -162,7 +169,7 @@ async fn every_caller_may_do_what_the_table_says_and_nothing_else() {
         let client = owner(index % 3);
         for ((method, template), may) in &rows(RIGHTS) {
             let is_allowed = may.contains("*") || may.contains(caller.name);
-            if is_allowed && (method.as_str(), template.as_str()) == NOT_CALLED {
+            if is_allowed && NOT_CALLED.contains(&template.as_str()) {
                 continue;
             }
             let path = fill(template, caller.device);

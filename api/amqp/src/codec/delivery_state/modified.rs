@@ -4,7 +4,7 @@ use crate::codec::Map;
 use crate::codec::composite::composite;
 
 composite! {
-    /// What to do with the message before it is delivered again.
+    /// Changes to the message before it is delivered again.
     pub struct Modified = MODIFIED {
         /// Count the delivery as failed.
         delivery_failed: bool => default(false),

@@ -1,10 +1,10 @@
-//! What a message is about, as it is on the wire [3.2.6] to [3.2.8].
+//! The body sections of a message, as they are on the wire [3.2.6] to [3.2.8].
 
 use bytes::{Bytes, BytesMut};
 
 use crate::codec::{Decode, DecodeError, Descriptor, Encode, Value, encode};
 
-/// The body. What is in it is not unfolded, only looked through once.
+/// The body. Its content is validated once, and not decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Body {
     /// There is none; the standard wants one and not every client cares.

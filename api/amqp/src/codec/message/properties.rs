@@ -12,11 +12,11 @@ composite! {
     pub struct Properties = PROPERTIES {
         /// Name of the message.
         message_id: Option<MessageId> => optional,
-        /// Who made it.
+        /// The user who produced the message.
         user_id: Option<Bytes> => optional,
         /// The node it is for.
         to: Option<String> => optional,
-        /// What it is about.
+        /// A summary of the content.
         subject: Option<String> => optional,
         /// The node for the answer.
         reply_to: Option<String> => optional,

@@ -95,7 +95,7 @@ fn message() -> impl Strategy<Value = Message> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(message in message()) {
+    fn encoding_round_trips(message in message()) {
         prop_assert_eq!(Message::decode(&message.to_bytes()), Ok(message));
     }
 

@@ -1,4 +1,4 @@
-//! What a container says about the connection [2.7.1].
+//! Open: a container's parameters for the connection [2.7.1].
 
 use crate::codec::composite::composite;
 use crate::codec::{Map, Symbols};
@@ -6,7 +6,7 @@ use crate::codec::{Map, Symbols};
 composite! {
     /// The first frame of each side.
     pub struct Open = OPEN {
-        /// Who speaks.
+        /// The id of the sending container.
         container_id: String => required,
         /// The host that the client means, as in SNI.
         hostname: Option<String> => optional,

@@ -11,7 +11,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Role, SequenceNo};
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(performative in strategy::performative()) {
+    fn encoding_round_trips(performative in strategy::performative()) {
         prop_assert_eq!(Performative::from_bytes(&performative.to_bytes()), Ok(performative));
     }
 

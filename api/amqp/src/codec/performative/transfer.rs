@@ -7,7 +7,7 @@ use crate::codec::delivery_state::DeliveryState;
 use crate::codec::{ReceiverSettleMode, SequenceNo};
 
 composite! {
-    /// What stands in front of (a part of) a message.
+    /// The performative in front of a message, or of a part of it.
     pub struct Transfer = TRANSFER {
         /// The link, as the sender numbers it.
         handle: u32 => required,

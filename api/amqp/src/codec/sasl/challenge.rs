@@ -1,4 +1,4 @@
-//! What the server asks [5.3.3.3].
+//! The server's SASL challenge [5.3.3.3].
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What the client chooses [5.3.3.2].
+//! The client's choice of a SASL mechanism [5.3.3.2].
 
 use bytes::Bytes;
 
@@ -10,7 +10,7 @@ composite! {
     pub struct SaslInit = SASL_INIT {
         /// Its name.
         mechanism: Symbol => required,
-        /// What the mechanism lets the client begin with.
+        /// The mechanism's first message.
         initial_response: Option<Bytes> => optional,
         /// The host that the client means.
         hostname: Option<String> => optional,

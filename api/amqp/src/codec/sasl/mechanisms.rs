@@ -1,4 +1,4 @@
-//! What the server offers [5.3.3.1].
+//! The SASL mechanisms that the server offers [5.3.3.1].
 
 use crate::codec::Symbols;
 use crate::codec::composite::composite;

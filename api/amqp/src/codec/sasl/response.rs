@@ -1,4 +1,4 @@
-//! What the client answers [5.3.3.4].
+//! The client's response to a SASL challenge [5.3.3.4].
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What a target field may hold.
+//! The types that a target field may hold.
 
 use bytes::BytesMut;
 

@@ -46,12 +46,12 @@ impl Array {
         Array(strings.into_iter().map(Value::String).collect())
     }
 
-    /// What it holds.
+    /// The array's elements.
     pub fn elements(&self) -> &[Value] {
         &self.0
     }
 
-    /// What it holds.
+    /// The array's elements.
     pub fn into_elements(self) -> Vec<Value> {
         self.0
     }

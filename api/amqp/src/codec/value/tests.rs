@@ -9,7 +9,7 @@ use crate::limits;
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(value in strategy::value()) {
+    fn encoding_round_trips(value in strategy::value()) {
         let bytes = value.to_bytes();
         prop_assert_eq!(Value::from_bytes(&bytes), Ok(value));
     }

@@ -1,19 +1,18 @@
-//! Who may send how much.
+//! Flow control: link credit in both directions.
 
 use super::Gone;
 use crate::engine::link::{Link, LinkEnd, Receiving, Sending};
 use crate::engine::{Engine, LinkId};
 
 impl Engine {
-    /// Raises the credit of the client to so many deliveries. It cannot be lowered, only
-    /// [drained](Engine::drain).
+    /// Raises the client's credit to `credit` deliveries. It cannot be lowered, only [drained](Engine::drain).
     ///
     /// # Errors
     ///
     /// The link is gone, or not one on which the client sends.
     pub fn grant(&mut self, link: LinkId, credit: u32) -> Result<(), Gone> {
         self.receiving(link)?.grant(credit);
-        self.tell(link)
+        self.send_link_flow(link)
     }
 
     /// Deliveries that the client may still send.
@@ -30,7 +29,7 @@ impl Engine {
     /// The link is gone, or not one on which the client sends.
     pub fn drain(&mut self, link: LinkId) -> Result<(), Gone> {
         if self.receiving(link)?.drain() {
-            self.tell(link)?;
+            self.send_link_flow(link)?;
         }
         Ok(())
     }
@@ -54,7 +53,7 @@ impl Engine {
         self.sending(link).map_or(0, |sending| sending.available())
     }
 
-    fn tell(&mut self, link: LinkId) -> Result<(), Gone> {
+    fn send_link_flow(&mut self, link: LinkId) -> Result<(), Gone> {
         let session = self.sessions.get(&link.channel).ok_or(Gone)?;
         session.send_flow(Some(link.handle), &mut self.output);
         Ok(())

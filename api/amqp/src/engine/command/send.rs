@@ -41,7 +41,7 @@ impl Engine {
         if let Some(session) = self.sessions.get_mut(&link.channel)
             && session.write_link(link.handle, &mut self.output, &mut self.events)
         {
-            session.line_up(link.handle);
+            session.queue_for_window(link.handle);
         }
         Ok(())
     }

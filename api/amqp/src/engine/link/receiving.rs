@@ -59,7 +59,7 @@ impl Receiving {
         true
     }
 
-    /// Raises the credit to so many deliveries. It never falls: the client may be using it already.
+    /// Raises the credit to `credit` deliveries. It never falls: the client may be using it already.
     pub(in crate::engine) fn grant(&mut self, credit: u32) {
         self.credit = self.credit.max(credit);
         self.draining = false;

@@ -72,7 +72,7 @@ impl Sending {
         let settling = self.max_unsettled.saturating_sub(self.unsettled);
         let room = limits::MAX_WAITING.saturating_sub(self.waiting.len());
         let available = credit.min(settling);
-        // What goes straight out needs no room to wait in.
+        // A delivery that is written at once needs no room in the queue.
         let available = if room == 0 { 0 } else { available };
         u32::try_from(available).unwrap_or(u32::MAX)
     }

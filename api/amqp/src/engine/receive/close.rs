@@ -8,7 +8,7 @@ use crate::engine::Engine;
 
 impl Engine {
     pub(super) fn receive_close(&mut self, close: Close) -> Handled {
-        phase::farewell(&mut self.output, None);
+        phase::write_close(&mut self.output, None);
         self.finish(Side::Client, close.error);
         Ok(())
     }

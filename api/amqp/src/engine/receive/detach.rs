@@ -69,14 +69,14 @@ impl Engine {
         }
         answer_attach(link, &mut self.output);
         let closed = true;
-        self.output.farewell(channel, error, |error| Detach {
+        self.output.closing_frame(channel, error, |error| Detach {
             handle,
             closed,
             error,
         });
         self.assembled -= link.assembled();
         let id = link.id;
-        link.let_go();
+        link.release_state();
         session.forget_deliveries(handle);
         Some(id)
     }

@@ -11,7 +11,7 @@ impl Engine {
         let Some(session) = self.sessions.remove(&channel) else {
             return;
         };
-        tell_of_links(&session, &mut self.events);
+        report_detached_links(&session, &mut self.events);
         self.release_links(&session);
         let _ = self.output.frame(channel, &End { error: None });
         let (session, error) = (session.id, end.error);
@@ -28,7 +28,7 @@ impl Engine {
             return;
         };
         let id = session.id;
-        tell_of_links(session, &mut self.events);
+        report_detached_links(session, &mut self.events);
         self.end_session(channel, Some(error.clone()));
         let (session, error) = (id, Some(error));
         self.events.push_back(Event::Ended { session, error });
@@ -36,10 +36,11 @@ impl Engine {
 
     /// Writes our end and waits for the client's.
     pub(in crate::engine) fn end_session(&mut self, channel: u16, error: Option<AmqpError>) {
-        self.output.farewell(channel, error, |error| End { error });
+        self.output
+            .closing_frame(channel, error, |error| End { error });
         if let Some(mut session) = self.sessions.remove(&channel) {
             self.release_links(&session);
-            session.let_go();
+            session.release_state();
             self.sessions.insert(channel, session);
         }
     }
@@ -54,7 +55,7 @@ impl Engine {
     }
 }
 
-fn tell_of_links(session: &Session, events: &mut Events) {
+fn report_detached_links(session: &Session, events: &mut Events) {
     let links = session.links.values();
     let alive = links.filter(|link| !matches!(link.state, LinkState::Detaching));
     events.extend(alive.map(|link| Event::Detached {

@@ -33,7 +33,7 @@ impl Engine {
                         self.events.push_back(Event::Drain { link: id });
                     }
                     if session.write_link(handle, &mut self.output, &mut self.events) {
-                        session.line_up(handle);
+                        session.queue_for_window(handle);
                     }
                 }
             }

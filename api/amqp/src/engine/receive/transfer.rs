@@ -21,8 +21,8 @@ impl Engine {
             return Ok(());
         };
         session.inbound.count()?;
-        if session.inbound.is_low() && !self.low_windows.contains(&channel) {
-            self.low_windows.push(channel);
+        if session.inbound.is_low() {
+            self.low_windows.insert(channel);
         }
         let handle = transfer.handle;
         let Some(link) = session.links.get_mut(&handle) else {

@@ -6,12 +6,12 @@ use crate::codec::SequenceNo;
 use crate::codec::performative::condition;
 use crate::engine::fault::{Fault, Handled};
 
-/// What the client may send, and what of it is not settled.
+/// The incoming window, and the client's unsettled deliveries.
 #[derive(Debug)]
 pub(in crate::engine) struct Inbound {
     next_incoming_id: SequenceNo,
     window: u32,
-    /// What the window goes back to when half of it is used.
+    /// The size to which the window is reset when half of it is used.
     full_window: u32,
     /// Deliveries that the host has to settle, and the handles they came in on.
     pub(in crate::engine) unsettled: BTreeMap<SequenceNo, u32>,

@@ -11,7 +11,7 @@ use crate::engine::output::Output;
 /// Any number would do.
 const FIRST_OUTGOING_ID: SequenceNo = SequenceNo(0);
 
-/// What the client takes, and what of it is not settled.
+/// The client's window, and our unsettled deliveries.
 #[derive(Debug)]
 pub(in crate::engine) struct Outbound {
     next_outgoing_id: SequenceNo,

@@ -42,7 +42,7 @@ fn unfinished_deliveries_are_bounded_over_all_links() {
         client.events();
     }
     assert_eq!(
-        client.farewell(),
+        client.closing_frame(),
         ("detach", "amqp:resource-limit-exceeded".to_owned())
     );
     assert_eq!(client.engine.assembled, 20);

@@ -147,7 +147,7 @@ impl Client {
     }
 
     /// The error of the only frame of its kind that ends something.
-    pub(super) fn farewell(&mut self) -> (&'static str, String) {
+    pub(super) fn closing_frame(&mut self) -> (&'static str, String) {
         let frames = self.frames();
         let farewells: Vec<_> = frames
             .iter()

@@ -110,7 +110,7 @@ fn plain_without_an_initial_response_is_asked_for_it() {
 }
 
 #[test]
-fn what_makes_no_sense_in_sasl_ends_the_connection() {
+fn malformed_sasl_ends_the_connection() {
     for (mechanism, response) in [("SCRAM-SHA-1", Some(&b"n"[..])), ("PLAIN", Some(b"x"))] {
         let mut client = Client::connect();
         client.raw(SASL);
@@ -173,7 +173,7 @@ fn a_close_of_the_client_is_answered() {
             error: None
         }]
     );
-    assert_eq!(client.farewell(), ("close", String::new()));
+    assert_eq!(client.closing_frame(), ("close", String::new()));
     assert!(client.engine.is_finished());
 }
 
@@ -181,7 +181,7 @@ fn a_close_of_the_client_is_answered() {
 fn a_close_of_the_host_waits_for_the_answer_and_hears_nothing_else() {
     let mut client = Client::running();
     client.engine.close(client.now, None);
-    assert_eq!(client.farewell(), ("close", String::new()));
+    assert_eq!(client.closing_frame(), ("close", String::new()));
     client.say(0, &super::client::attach(0, Role::Sender));
     client.say(5, &begin());
     assert!(client.events().is_empty());

@@ -40,7 +40,7 @@ fn a_frame_is_as_large_as_may_be_and_not_a_byte_larger() {
     assert!(matches!(fits.events()[..], [Event::Delivery(_)]));
     let mut larger = with(room + 1);
     assert!(matches!(larger.events()[..], [.., Event::Closed { .. }]));
-    assert_eq!(larger.farewell().0, "close");
+    assert_eq!(larger.closing_frame().0, "close");
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_session_sends_as_many_frames_as_its_window_is_wide() {
     assert_eq!(client.events().len(), window as usize);
     assert!(matches!(more.events()[..], [.., Event::Ended { .. }]));
     let violation = "amqp:session:window-violation".to_owned();
-    assert_eq!(more.farewell(), ("end", violation));
+    assert_eq!(more.closing_frame(), ("end", violation));
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn a_message_is_as_large_as_its_link_takes() {
         assert_eq!(delivered, fits, "{size}: {events:?}");
         if !fits {
             let exceeded = "amqp:link:message-size-exceeded".to_owned();
-            assert_eq!(client.farewell(), ("detach", exceeded));
+            assert_eq!(client.closing_frame(), ("detach", exceeded));
         }
     }
 }
@@ -209,7 +209,7 @@ fn unfinished_deliveries_take_so_much_memory_and_no_more() {
     client.say_with(0, &one_more, b"x");
     client.events();
     let exceeded = "amqp:resource-limit-exceeded".to_owned();
-    assert_eq!(client.farewell(), ("detach", exceeded));
+    assert_eq!(client.closing_frame(), ("detach", exceeded));
 }
 
 #[test]
@@ -262,5 +262,5 @@ fn refused_links_that_are_never_detached_end_the_connection() {
     client.say(0, &attach(2 * LINKS, Role::Sender));
     assert!(matches!(client.events()[..], [Event::Closed { .. }]));
     let exceeded = "amqp:resource-limit-exceeded".to_owned();
-    assert_eq!(client.farewell(), ("close", exceeded));
+    assert_eq!(client.closing_frame(), ("close", exceeded));
 }

@@ -95,7 +95,7 @@ fn transactions_are_refused_without_asking_the_host() {
     client.say(0, &asked);
     assert!(client.events().is_empty());
     assert_eq!(
-        client.farewell(),
+        client.closing_frame(),
         ("detach", "amqp:not-implemented".to_owned())
     );
 }
@@ -209,7 +209,7 @@ fn an_ended_session_takes_its_links_along_and_stray_frames_do_nothing() {
         panic!("{events:?}");
     };
     assert_eq!(*gone, link);
-    assert_eq!(client.farewell(), ("end", String::new()));
+    assert_eq!(client.closing_frame(), ("end", String::new()));
     client.say(0, &begin());
     assert!(matches!(client.events()[..], [Event::SessionBegun(_)]));
 }
@@ -226,7 +226,7 @@ fn a_session_ended_by_the_host_passes_over_what_was_on_the_way() {
     client.say(0, &attach(1, Role::Sender));
     assert!(client.events().is_empty());
     assert_eq!(client.engine.grant(link, 1), Err(Gone));
-    assert_eq!(client.farewell(), ("end", String::new()));
+    assert_eq!(client.closing_frame(), ("end", String::new()));
     client.say(0, &End { error: None });
     client.say(0, &begin());
     assert!(matches!(client.events()[..], [Event::SessionBegun(_)]));
@@ -240,7 +240,7 @@ fn there_is_a_bound_for_links() {
     client.say(0, &attach(2, Role::Sender));
     assert!(client.events().is_empty());
     assert_eq!(
-        client.farewell(),
+        client.closing_frame(),
         ("detach", "amqp:resource-limit-exceeded".to_owned())
     );
     client.say(0, &detach(2));

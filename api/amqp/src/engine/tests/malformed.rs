@@ -26,7 +26,7 @@ fn closes(mut client: Client, wanted: &str) {
         panic!("{wanted}: {events:?}");
     };
     assert_eq!(condition(error.as_ref()), wanted);
-    assert_eq!(client.farewell(), ("close", wanted.to_owned()));
+    assert_eq!(client.closing_frame(), ("close", wanted.to_owned()));
     assert!(client.events().is_empty());
     assert!(client.engine.sessions.is_empty());
 }
@@ -38,7 +38,7 @@ fn ends(mut client: Client, wanted: &str) {
         panic!("{wanted}: {events:?}");
     };
     assert_eq!(condition(error.as_ref()), wanted);
-    assert_eq!(client.farewell(), ("end", wanted.to_owned()));
+    assert_eq!(client.closing_frame(), ("end", wanted.to_owned()));
     client.say(4, &begin());
     assert!(matches!(client.events()[..], [Event::SessionBegun(_)]));
 }
@@ -58,7 +58,7 @@ fn detaches(mut client: Client, wanted: &str) {
         panic!("{wanted}: {events:?}");
     };
     assert_eq!(condition(error.as_ref()), wanted);
-    assert_eq!(client.farewell(), ("detach", wanted.to_owned()));
+    assert_eq!(client.closing_frame(), ("detach", wanted.to_owned()));
     // What was on the way is passed over.
     client.say_with(0, &transfer(0, 77), b"x");
     assert!(client.events().is_empty());
@@ -197,7 +197,7 @@ fn nesting_ends_the_connection_before_and_after_open() {
 }
 
 #[test]
-fn a_nested_message_is_seen_by_whoever_reads_it() {
+fn a_nested_message_is_seen_by_its_reader() {
     let mut payload = vec![0x00, 0x53, 0x77];
     payload.extend(nested_map());
     let mut client = Client::running();

@@ -140,7 +140,7 @@ fn the_text_of_an_outcome_is_not_kept_for_each_delivery() {
 }
 
 #[test]
-fn who_settles_second_gets_an_answer() {
+fn a_client_that_settles_second_gets_an_answer() {
     let mut client = Client::running();
     let mut asked = attach(0, Role::Receiver);
     asked.rcv_settle_mode = ReceiverSettleMode::Second;

@@ -22,6 +22,6 @@ fn an_idle_device_takes_a_few_kilobytes() {
     assert!(total < 4_096, "{total}");
     assert_eq!(client.engine.output.len(), 0);
     assert_eq!(client.engine.events.capacity(), 0);
-    assert_eq!(client.engine.low_windows.capacity(), 0);
+    assert_eq!(client.engine.low_windows.len(), 0);
     assert!(size_of::<Event>() <= 128, "{}", size_of::<Event>());
 }

@@ -180,7 +180,7 @@ fn the_window_of_the_client_is_kept_and_links_go_on_in_turn() {
 }
 
 #[test]
-fn what_waits_for_the_window_is_bounded() {
+fn the_queue_for_the_window_is_bounded() {
     let mut client = Client::connect();
     client.raw(b"AMQP\x00\x01\x00\x00");
     client.say(0, &open());

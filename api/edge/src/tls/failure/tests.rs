@@ -102,7 +102,7 @@ fn a_client_that_refuses_the_certificate_is_told_with_its_reason() {
 }
 
 #[test]
-fn what_is_no_tls_is_named() {
+fn another_protocol_than_tls_is_named() {
     let error = io::Error::new(
         ErrorKind::InvalidData,
         Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType),

@@ -99,7 +99,7 @@ fn a_certificate_of_version_one_is_refused_with_what_to_do() {
 }
 
 #[test]
-fn what_clients_will_refuse_is_complained_about() {
+fn a_certificate_that_clients_will_refuse_is_complained_about() {
     let key = KeyPair::generate().unwrap();
     let complaint = |params: CertificateParams| {
         let certificate = params.self_signed(&key).unwrap().pem();

@@ -25,7 +25,7 @@ fn write(folder: &Path, name: &str) -> TlsConfig {
 }
 
 fn subject(tls: &ServerTls) -> String {
-    tls.current.0.load().identities[0]
+    tls.current.node.load().identities[0]
         .facts
         .common_name
         .clone()
@@ -89,7 +89,7 @@ fn shown(tls: &ServerTls, cipher_suites: Vec<rustls::SupportedCipherSuite>) -> u
     let mut answer = Vec::new();
     accepted.write_tls(&mut answer).unwrap();
     // TLS 1.2 shows the certificate in the open.
-    let identities = &tls.current.0.load().identities;
+    let identities = &tls.current.node.load().identities;
     let is_shown = |identity: &Identity| {
         let der = identity.key.cert[0].as_ref();
         answer.windows(der.len()).any(|window| window == der)

@@ -68,7 +68,7 @@ fn other_modes_do_not_look_at_the_version() {
 }
 
 #[test]
-fn what_a_module_cannot_have_is_skipped_in_its_line() {
+fn a_member_that_a_module_cannot_have_is_skipped_in_its_line() {
     let json = r#"{"id":"d","moduleId":"$edgeAgent","status":"enabled","statusReason":"x",
         "capabilities":{"iotEdge":false},"deviceScope":"","managedBy":"iotEdge"}"#;
     let (draft, ..) = put(json);

@@ -11,7 +11,7 @@ fn patch(json: &str) -> Patch {
 }
 
 #[test]
-fn what_is_absent_stays_and_what_is_null_goes() {
+fn an_absent_member_stays_and_a_null_one_goes() {
     for json in ["{}", r#"{"properties":null}"#, r#"{"properties":{}}"#] {
         let change = read(json, false).unwrap();
         assert_eq!((change.tags, change.desired), (None, None), "{json}");
@@ -34,7 +34,7 @@ fn patch_merges_and_put_replaces() {
 }
 
 #[test]
-fn what_others_write_is_skipped() {
+fn a_read_only_member_is_skipped() {
     let change = read(
         r#"{"deviceId":"x","etag":"e","version":9,"status":"disabled","tags":{"$version":1,"a":1},
             "properties":{"reported":{"not.a.key":[null]},"desired":{"$metadata":{},"$version":4}}}"#,

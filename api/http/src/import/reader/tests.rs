@@ -70,7 +70,7 @@ fn a_line_that_is_no_text_is_told_and_the_others_are_read() {
 }
 
 #[test]
-fn what_holds_no_documents_is_told_once() {
+fn a_body_without_documents_is_told_once() {
     let found = read(b"dear hub,\nplease make\nme some devices\n", 9);
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(found[0].1.contains("neither"), "{found:?}");

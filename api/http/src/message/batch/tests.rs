@@ -41,7 +41,7 @@ fn properties_are_those_of_headers_and_keep_their_case() {
 }
 
 #[test]
-fn what_is_not_a_batch_is_refused() {
+fn a_malformed_batch_is_refused() {
     for json in [
         "",
         "{}",

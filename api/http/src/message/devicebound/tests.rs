@@ -56,7 +56,7 @@ fn no_expiry_and_an_expiry_of_zero_are_none() {
 }
 
 #[test]
-fn what_is_no_expiry_or_acknowledgement_is_refused() {
+fn an_invalid_expiry_or_acknowledgement_is_refused() {
     let long = "x".repeat(129);
     for pair in [
         ("iothub-expiry", "tomorrow"),

@@ -1,3 +1,5 @@
+//! Decodes the packets of a broker.
+
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::{DecodeError, Packet, Publish};

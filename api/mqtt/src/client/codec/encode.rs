@@ -1,3 +1,5 @@
+//! Encodes the packets of the client.
+
 use bytes::{BufMut, BytesMut};
 
 use super::{EncodeError, QoS};

@@ -13,7 +13,7 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
 
-/// Of CRC-32C, the lowest bit first.
+/// The polynomial of CRC-32C, the lowest bit first.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// The bytes of each write, headers included, in their order. What is not whole is left out.
@@ -104,7 +104,7 @@ mod tests {
             file.extend(write_at(begin, length));
             expected.push(begin..file.len());
         }
-        // Whoever fills a block up does it in front of the next write.
+        // The writer pads a block in front of the next write.
         expected[3].start += 5;
         assert_eq!(writes(&file), expected);
         let torn = file.len() - 1;

@@ -4,11 +4,12 @@ use std::fmt;
 
 use super::{Node, Status};
 use crate::output::{Paint, Table, one_line};
+use crate::service::HubSummary;
 
 /// Seconds by which a clock may be off without being marked.
 const CLOCK_TOLERATED: f64 = 1.0;
 
-/// What `roost cluster status` prints.
+/// The output of `roost cluster status`.
 pub(super) struct Report<'a> {
     pub(super) status: &'a Status,
     /// Whether each partition has a line.
@@ -22,6 +23,9 @@ impl fmt::Display for Report<'_> {
         let name = paint.strong(&status.name);
         writeln!(f, "{name} as node {} sees it\n", status.answered_by)?;
         write!(f, "{}", nodes(status).indented(2))?;
+        if status.hubs.len() > 1 {
+            write!(f, "\n{}", HubSummary::table(&status.hubs).indented(2))?;
+        }
         for problem in status.problems() {
             writeln!(f, "\n{}", paint.bad(problem))?;
         }
@@ -29,9 +33,22 @@ impl fmt::Display for Report<'_> {
             writeln!(f, "\n{}", one_line(note))?;
         }
         if self.partitions {
-            write!(f, "\n{}", partitions(status).indented(2))?;
+            write!(f, "{}", PartitionReport(status))?;
         }
         Ok(())
+    }
+}
+
+/// The partitions of one hub, under its name if the cluster has several.
+pub(super) struct PartitionReport<'a>(pub(super) &'a Status);
+
+impl fmt::Display for PartitionReport<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(status) = self;
+        if status.hubs.len() > 1 {
+            write!(f, "\n{}", Paint::stdout().strong(&status.hub))?;
+        }
+        write!(f, "\n{}", partitions(status).indented(2))
     }
 }
 

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// What may happen to a tail; numbers are relative, so that most steps mean something.
+/// An operation on a tail; numbers are relative, so that most steps mean something.
 #[derive(Debug, Clone)]
 enum Step {
     Append(u8),
@@ -30,7 +30,7 @@ fn appended(change: Change) -> u64 {
 
 proptest! {
     #[test]
-    fn what_is_not_durable_can_be_read_from_memory(
+    fn entries_that_are_not_durable_can_be_read_from_memory(
         steps in prop::collection::vec(step(), 1..60),
         keep in 0..400usize,
     ) {

@@ -209,7 +209,7 @@ fn nothing_is_cut_off_that_another_process_may_be_writing() {
     assert_goes_on(dir.path(), 1);
 }
 
-/// What was synced is there, or the log says that it is damaged.
+/// Synced entries survive, or the log says that it is damaged.
 #[test]
 fn no_flipped_bit_takes_synced_entries_away() {
     const ENTRIES: u64 = 4;
@@ -286,5 +286,23 @@ fn a_last_edit_of_the_manifest_that_lacks_a_page_is_cut_off() {
             }
             break;
         }
+    }
+}
+
+#[test]
+fn a_current_file_that_names_no_manifest_is_reported_with_its_path_and_the_cause() {
+    let dir = TempDir::new().unwrap();
+    drop(LogStore::open(dir.path(), LogOptions::default()).unwrap());
+    let current = dir.path().join("CURRENT");
+    for (content, cause) in [
+        (&b"MANIFEST-000999\n"[..], "names MANIFEST-000999"),
+        (b"MANIFEST-0\xff0005\n", "does not hold the name"),
+        (&[0; 16], "does not hold the name"),
+        (b"", "does not hold the name"),
+    ] {
+        std::fs::write(&current, content).unwrap();
+        let error = LogStore::open(dir.path(), LogOptions::default()).unwrap_err();
+        let expected = format!("storage is damaged: {} {cause}", current.display());
+        assert!(error.to_string().starts_with(&expected), "{error}");
     }
 }

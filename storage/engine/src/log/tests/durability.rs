@@ -1,4 +1,4 @@
-//! What a crash or a failing disk leaves.
+//! Recovery after a crash or a disk failure.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use super::*;
 use crate::testing::{child, child_dir, child_with_small_disk, reports};
 
-/// What entry `index` of a group holds, so that a wrong one is noticed.
+/// The content of entry `index` of a group, so that a wrong one is noticed.
 fn content(group: u32, index: u64) -> Bytes {
     let length = 20 + (u64::from(group) * 31 + index * 17) % 700;
     let text = format!("{group}/{index}/").repeat(length as usize);

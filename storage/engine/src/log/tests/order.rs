@@ -1,4 +1,4 @@
-//! What is seen, and in which order, while the disk lags behind.
+//! Visibility and order of changes while the disk lags behind.
 
 use super::*;
 

@@ -27,7 +27,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a log should hold.
+/// The expected content of a log.
 #[derive(Debug, Default)]
 struct Model {
     entries: BTreeMap<u64, Bytes>,

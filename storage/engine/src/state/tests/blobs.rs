@@ -22,7 +22,7 @@ fn a_compaction_writes_values_and_ends_with_an_empty_table() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     let staging = dir.path().join("staging");
-    let (db, family) = (&store.inner.db, store.family(LARGE).unwrap());
+    let (db, family) = (store.db(), &store.family(LARGE, b"").unwrap());
     let property = |name| db.property_int_value_cf(family, name).unwrap().unwrap();
     // So little that the lowest level is full and the one above it in use, and that each flush is compacted.
     let levels = [
@@ -56,7 +56,7 @@ fn values_in_files_of_their_own_stay_when_no_more_are_written() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     let staging = dir.path().join("staging");
-    let (db, family) = (&store.inner.db, store.family(LARGE).unwrap());
+    let (db, family) = (store.db(), &store.family(LARGE, b"").unwrap());
     let mut batch = Batch::default();
     for row in 0..10 {
         batch.put(LARGE, &[1, row], &noise(row.into(), 4000));

@@ -1,4 +1,4 @@
-//! What a crash or a failing disk leaves.
+//! Recovery after a crash or a disk failure.
 
 use std::pin::pin;
 use std::task::{Context, Waker};
@@ -99,7 +99,7 @@ fn child_that_ingests_and_aborts() {
 }
 
 #[test]
-fn what_was_ingested_survives_a_crash_together_with_what_was_written_before() {
+fn ingested_files_survive_a_crash_together_with_earlier_writes() {
     let dir = TempDir::new().unwrap();
     let test = "state::tests::crash::child_that_ingests_and_aborts";
     let mut child = child(test, dir.path()).spawn().unwrap();

@@ -1,4 +1,4 @@
-//! What a bit that is another one leaves.
+//! Detection of flipped bits.
 
 use std::fs;
 use std::pin::pin;

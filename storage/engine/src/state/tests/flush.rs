@@ -31,11 +31,8 @@ fn a_flush_does_not_end_with_one_that_was_under_way() {
         write(LARGE, "written meanwhile", BUFFER / 2);
         store.flush().unwrap();
         for table in [SMALL, LARGE] {
-            let family = store.family(table).unwrap();
-            let left = store
-                .inner
-                .db
-                .property_int_value_cf(family, UNFLUSHED_BUFFERS);
+            let family = &store.family(table, b"").unwrap();
+            let left = store.db().property_int_value_cf(family, UNFLUSHED_BUFFERS);
             assert_eq!(left.unwrap(), Some(0), "{table:?} after {round} rounds");
         }
     }

@@ -6,8 +6,8 @@ use super::{FIXED, KEY_SEPARATOR, PREFIX, VERSION, key_len};
 use crate::event::{AuthMethod, Event, MessageSource, varint};
 use crate::id::{ConnectionEpoch, Generation, Identity};
 
-/// What the hub knows about an event's sender. Kept apart from the [`Event`], so that nothing a device
-/// sends can take its place.
+/// An event's sender, as the hub has authenticated it. Kept apart from the [`Event`], so that nothing a
+/// device sends can take its place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin<'a> {
     pub identity: &'a Identity,

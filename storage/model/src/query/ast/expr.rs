@@ -1,4 +1,4 @@
-//! Conditions and what they are made of.
+//! The syntax tree of conditions.
 
 use super::super::like::LikePattern;
 use super::super::number::Number;
@@ -80,7 +80,7 @@ pub enum Arithmetic {
     BitOr,
 }
 
-/// What a value is asked to be.
+/// The functions that test a value's type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TypeTest {
     Null,
@@ -92,7 +92,7 @@ pub enum TypeTest {
     Primitive,
 }
 
-/// What two texts are asked.
+/// The predicates over two strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TextFunction {
     StartsWith,
@@ -179,7 +179,7 @@ impl TextFunction {
 }
 
 impl<P> Expr<P> {
-    /// The same expression over what `f` makes of its paths.
+    /// The same expression with its paths mapped by `f`.
     pub fn map<Q>(&self, f: &mut impl FnMut(&P) -> Q) -> Expr<Q> {
         let one = |inner: &Self, f: &mut _| Box::new(inner.map(f));
         match self {

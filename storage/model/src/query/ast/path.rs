@@ -20,4 +20,12 @@ impl Path {
     pub(crate) fn last(&self) -> &str {
         self.names.last().map_or("", String::as_str)
     }
+
+    /// The index of the column that a path of one name refers to.
+    pub(in crate::query) fn column_index(&self, columns: &[String]) -> Option<usize> {
+        match self.names() {
+            [name] => columns.iter().position(|column| column == name),
+            _ => None,
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Trees as text. What is printed parses to the same tree.
+//! Prints syntax trees. The printed text parses to the same tree.
 
 use std::fmt::{Display, Formatter, Result, Write};
 

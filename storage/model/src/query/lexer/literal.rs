@@ -1,31 +1,31 @@
 //! Numbers and texts.
 
-use super::{Kind, Number, Trouble, continues_word};
+use super::{Kind, LexError, Number, continues_word};
 
 /// Digits of an escape, `\uXXXX`.
 const UNICODE_DIGITS: usize = 4;
 
 /// `12`, `1.5`, `2e9` or `0x1F`; a sign is an operator.
-pub(super) fn number(text: &str) -> Result<(Kind<'static>, usize), Trouble> {
+pub(super) fn number(text: &str) -> Result<(Kind<'static>, usize), LexError> {
     let (number, end) = match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         Some(digits) => hexadecimal(digits)?,
         None => decimal(text)?,
     };
     if text[end..].starts_with(continues_word) {
-        return Err(Trouble::at(end, "a number can't go on like this"));
+        return Err(LexError::at(end, "a number can't go on like this"));
     }
     Ok((Kind::Number(number), end))
 }
 
-fn hexadecimal(text: &str) -> Result<(Number, usize), Trouble> {
+fn hexadecimal(text: &str) -> Result<(Number, usize), LexError> {
     let digits = count(text, |byte| byte.is_ascii_hexdigit());
     let value = u64::from_str_radix(&text[..digits], 16)
-        .map_err(|_| Trouble::at(2, "1 to 16 hexadecimal digits must follow 0x"))?;
+        .map_err(|_| LexError::at(2, "1 to 16 hexadecimal digits must follow 0x"))?;
     let number = i64::try_from(value).map_or(Number::Float(value as f64), Number::Int);
     Ok((number, digits + 2))
 }
 
-fn decimal(text: &str) -> Result<(Number, usize), Trouble> {
+fn decimal(text: &str) -> Result<(Number, usize), LexError> {
     let digits = |from: usize| count(&text[from..], |byte| byte.is_ascii_digit());
     let whole = digits(0);
     let mut end = whole;
@@ -46,7 +46,7 @@ fn decimal(text: &str) -> Result<(Number, usize), Trouble> {
     }
     let number = text[..end].parse().ok().and_then(Number::from_f64);
     Ok((
-        number.ok_or(Trouble::at(0, "this number is too large"))?,
+        number.ok_or(LexError::at(0, "this number is too large"))?,
         end,
     ))
 }
@@ -56,18 +56,18 @@ fn count(text: &str, wanted: impl Fn(u8) -> bool) -> usize {
 }
 
 /// `'…'` or `"…"` with the escapes `\'`, `\"`, `\\` and `\uXXXX`.
-pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), Trouble> {
+pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), LexError> {
     let mut value = String::new();
     let mut at = 1;
     loop {
         let Some(char) = text[at..].chars().next() else {
-            return Err(Trouble::at(0, "this text is never closed"));
+            return Err(LexError::at(0, "this text is never closed"));
         };
         if char == quote {
             return Ok((Kind::Text(value), at + 1));
         }
         if char == '\\' {
-            let (char, taken) = escape(&text[at..]).map_err(|what| Trouble::at(at, what))?;
+            let (char, taken) = escape(&text[at..]).map_err(|what| LexError::at(at, what))?;
             value.push(char);
             at += taken;
         } else {

@@ -1,6 +1,6 @@
 //! Whether the parts of a query go together.
 
-use super::super::ast::{Path, Projection, Query, Select};
+use super::super::ast::{Projection, Query, Select};
 use super::{Parsed, Parser};
 use crate::limits::{MAX_QUERY_COLUMNS, MAX_QUERY_KEYS};
 
@@ -47,7 +47,7 @@ impl Places {
             }
         }
         for (key, at) in query.order_by.iter().zip(&self.orders) {
-            if !query.group_by.contains(&key.path) && column(&names, &key.path).is_none() {
+            if !query.group_by.contains(&key.path) && key.path.column_index(&names).is_none() {
                 let message = format!("{} is neither a column nor grouped by", key.path);
                 return fail(*at, message);
             }
@@ -90,12 +90,4 @@ pub(super) fn column_names(select: &Select) -> Vec<String> {
             }
         })
         .collect()
-}
-
-/// The column that a path of one name means.
-pub(in crate::query) fn column(names: &[String], path: &Path) -> Option<usize> {
-    match path.names() {
-        [name] => names.iter().position(|column| column == name),
-        _ => None,
-    }
 }

@@ -1,7 +1,8 @@
 //! Paths, and the names that may stand in them.
 //!
-//! What stands at the top of a twin is a closed list: another name is a mistake. Its letter case does not matter, as
-//! Microsoft's own examples write `SELECT DeviceId, LastActivityTime`. What is in tags and properties is free.
+//! The top-level fields of a twin are a closed list: another name is a mistake. Its letter case does not
+//! matter, as Microsoft's own examples write `SELECT DeviceId, LastActivityTime`. Names in tags and
+//! properties are free.
 
 use super::super::ast::{Path, Source};
 use super::super::lexer::{self, Kind};
@@ -11,7 +12,7 @@ use crate::nearest::{Reach, nearest};
 
 /// Names at the top that are no fields; a hub of this kind has no configurations, and says nothing of them.
 const SECTIONS: [&str; 3] = ["tags", "properties", "configurations"];
-/// What samples of the C# SDK call the device's id.
+/// The name of the device id in the samples of the C# SDK.
 const ID: &str = "id";
 
 /// Names as they were written.
@@ -32,7 +33,7 @@ impl Parser<'_> {
     pub(super) fn column_or_path(&mut self, columns: &[String]) -> Parsed<Path> {
         let written = self.written_path()?;
         match written.names.as_slice() {
-            [name] if columns.contains(name) => self.made(written.names),
+            [name] if columns.contains(name) => self.checked_path(written.names),
             _ => self.known(written),
         }
     }
@@ -45,7 +46,7 @@ impl Parser<'_> {
         }
     }
 
-    fn made(&self, names: Vec<String>) -> Parsed<Path> {
+    fn checked_path(&self, names: Vec<String>) -> Parsed<Path> {
         match Path::new(names) {
             Some(path) => Ok(path),
             None => self.expected("a path"),
@@ -118,30 +119,30 @@ impl Parser<'_> {
     /// Brings the names of closed lists into the hub's own spelling.
     fn known(&mut self, mut written: Written) -> Parsed<Path> {
         if self.any_names {
-            return self.made(written.names);
+            return self.checked_path(written.names);
         }
-        self.settle(&mut written, 0, &top(), "a twin")?;
+        self.canonicalize_name(&mut written, 0, &top(), "a twin")?;
         let free = match written.names[0].as_str() {
             "tags" | "configurations" => true,
             "properties" if written.names.len() > 1 => {
-                self.settle(&mut written, 1, &["desired", "reported"], "properties")?;
+                self.canonicalize_name(&mut written, 1, &["desired", "reported"], "properties")?;
                 true
             }
             _ => false,
         };
         if !free && written.names.len() > 1 {
             let first = written.names[0].clone();
-            self.settle(&mut written, 1, &parts(&first), &first)?;
+            self.canonicalize_name(&mut written, 1, &parts(&first), &first)?;
         }
         if !free && let Some(at) = written.at.get(2) {
             let message = format!("{} has no parts", written.names[1]);
             return Err(self.error(*at, message));
         }
-        self.made(written.names)
+        self.checked_path(written.names)
     }
 
     /// Finds a name in a list, whatever its letter case, and gives it the spelling of the list.
-    fn settle(
+    fn canonicalize_name(
         &mut self,
         written: &mut Written,
         index: usize,
@@ -160,14 +161,14 @@ impl Parser<'_> {
     }
 }
 
-/// What may stand at the top.
+/// The names of a twin's top-level fields.
 fn top() -> Vec<&'static str> {
     let fields = RootField::ALL.iter().flat_map(|field| field.paths());
     let fields = fields.copied().filter(|path| !path.contains('.'));
     fields.chain(SECTIONS).chain([ID]).collect()
 }
 
-/// What may stand in a field of the top.
+/// The names of the members of a top-level field.
 fn parts(of: &str) -> Vec<&'static str> {
     let fields = RootField::ALL.iter().flat_map(|field| field.paths());
     fields

@@ -1,4 +1,4 @@
-//! What operators stand between: constants, paths, calls, and anything in parentheses.
+//! Operands: constants, paths, calls, and anything in parentheses.
 
 use super::super::ast::{ARRAY_CONTAINS, Expr, Literal, TextFunction, TypeTest};
 use super::super::lexer::Kind;

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use super::{Column, Equality, GroupTerm, Lookup, Output, Program, Slot, SortKey, SortTerm};
 use crate::query::ast::{Comparison, Expr, Literal, Path, Projection, Query, Select};
 use crate::query::list;
-use crate::query::parser::column;
 
 impl Program {
     /// Makes a parsed query ready.
@@ -77,7 +76,7 @@ fn output(query: &Query, names: &[String], slots: &mut Slots) -> Output {
     for (item, name) in items.iter().zip(names) {
         let value = match &item.projection {
             Projection::Path(path) => {
-                // The parser has seen that it is there.
+                // The parser has checked that the path is grouped by.
                 let key = query.group_by.iter().position(|key| key == path);
                 GroupTerm::Key(key.unwrap_or_default())
             }
@@ -102,7 +101,7 @@ fn output(query: &Query, names: &[String], slots: &mut Slots) -> Output {
 /// A key of the order means a column of that name, if there is one, else a path.
 fn order(query: &Query, names: &[String], output: &Output, slots: &mut Slots) -> Vec<SortKey> {
     let keys = query.order_by.iter().map(|key| {
-        let named = column(names, &key.path);
+        let named = key.path.column_index(names);
         let term = match (output, named) {
             (Output::Rows(columns), Some(index)) => {
                 columns.get(index).map(|column| SortTerm::Row(column.value))

@@ -1,17 +1,17 @@
-//! What paths mean in a twin.
+//! Resolves paths to the parts of a twin.
 
 use crate::query::ast::Path;
 
 /// Where the value of a path comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Lookup {
-    /// `tags` and what is in it.
+    /// `tags` or a path below it.
     Tags(Vec<String>),
-    /// `properties.desired` and what is in it.
+    /// `properties.desired` or a path below it.
     Desired(Vec<String>),
-    /// `properties.reported` and what is in it.
+    /// `properties.reported` or a path below it.
     Reported(Vec<String>),
-    /// What the hub knows of the identity.
+    /// A field of the identity.
     Field(RootField),
     /// No twin has that.
     Nothing,
@@ -87,7 +87,8 @@ impl Lookup {
         }
     }
 
-    /// Whether it is a property, which a new twin does not have. What the hub adds (`$version`) is none.
+    /// Whether it is a property, which a new twin does not have. System members such as `$version` are not
+    /// properties.
     pub fn is_property(&self) -> bool {
         match self {
             Self::Tags(names) | Self::Desired(names) | Self::Reported(names) => {

@@ -216,7 +216,7 @@ fn a_program_knows_which_devices_are_named_and_whether_new_twins_matter() {
 
 proptest! {
     #[test]
-    fn what_is_printed_parses_to_the_same_tree(query in query()) {
+    fn a_printed_query_parses_to_the_same_tree(query in query()) {
         let text = query.to_string();
         match Query::parse_any_names(&text) {
             Ok(parsed) => prop_assert_eq!(parsed, query),

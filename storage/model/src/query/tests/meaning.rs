@@ -1,4 +1,4 @@
-//! What expressions come to.
+//! The values of expressions.
 
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};
@@ -36,7 +36,7 @@ fn holds(condition: &str, document: &Json) -> Option<bool> {
 }
 
 #[test]
-fn what_a_comparison_has_no_meaning_for_is_undefined() {
+fn a_meaningless_comparison_is_undefined() {
     let document = json!({"n": 1, "t": "1", "o": {}, "l": [1], "z": null, "b": true});
     for condition in [
         "n = '1'",

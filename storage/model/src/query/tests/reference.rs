@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::query::{Arithmetic, Comparison, Expr, Literal, Number, Path, TextFunction, TypeTest};
 
-/// What an expression comes to; `None` is undefined.
+/// The value of an expression; `None` is undefined.
 pub(super) fn meaning(expr: &Expr<Path>, document: &Value) -> Option<Value> {
     let of = |inner: &Expr<Path>| meaning(inner, document);
     match expr {

@@ -1,4 +1,4 @@
-//! What is no query, and the character that is to blame.
+//! Invalid queries, and the positions of their errors.
 
 use proptest::prelude::*;
 

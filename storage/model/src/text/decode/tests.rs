@@ -48,7 +48,7 @@ fn ansi_is_named_with_its_line() {
 }
 
 #[test]
-fn what_is_no_text_is_named() {
+fn input_that_is_not_text_is_named() {
     for (bytes, told) in [
         (&b"PK\x03\x04\x14\x00"[..], "Excel workbook"),
         (b"\x1f\x8b\x08\x00", "gzip"),

@@ -1,6 +1,6 @@
 //! Text that comes piece by piece and is read from front to back, with its place in the whole.
 
-/// What has come and has not been read.
+/// The buffered input that has not been parsed yet.
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
     text: String,
@@ -45,15 +45,15 @@ impl Cursor {
         self.at += bytes;
     }
 
-    /// Passes over what may stand between documents.
+    /// Skips the separators between documents.
     pub(super) fn skip(&mut self, is_between: impl Fn(char) -> bool) {
         let rest = self.rest();
         let left = rest.trim_start_matches(is_between);
         self.advance(rest.len() - left.len());
     }
 
-    /// Passes over lines up to one that may begin a document and is indented by so many bytes at most. Gives whether
-    /// there is one so far.
+    /// Passes over lines up to one that may begin a document and is indented by at most `most` bytes. Returns
+    /// whether there is one so far.
     pub(super) fn skip_to_begin(&mut self, most: usize, ended: bool) -> bool {
         loop {
             let rest = self.rest();

@@ -1,4 +1,4 @@
-//! What `az iot hub state export` writes: one document with all devices of a hub.
+//! The output of `az iot hub state export`: one document with all devices of a hub.
 //!
 //! ```text
 //!  { "arm": …, "configurations": …,
@@ -12,18 +12,19 @@ use serde_json::value::RawValue;
 
 use super::super::json::{InvalidDocument, NotJson, invalid};
 use super::value::{Broken, on_one_line, value};
-use crate::{DeviceId, EdgeScope};
+use crate::edge_scope::EdgeScope;
+use crate::id::DeviceId;
 
 /// The parts of such a document.
 const PARTS: [&str; 3] = ["arm", "configurations", "devices"];
-/// Tells the scope of an Edge device from an earlier device's of the same id. The document has none.
+/// Distinguishes the scope of an Edge device from an earlier device's of the same id. The document has none.
 const SCOPE_NUMBER: u64 = 1;
 
 /// How far the document has been read.
 #[derive(Debug, Default)]
 pub(super) struct State {
     place: Place,
-    /// A fault was told, behind which nothing is read.
+    /// Whether an error was reported, after which nothing more is read.
     given_up: bool,
     passed_over: Vec<String>,
 }
@@ -128,7 +129,7 @@ impl State {
         Some(PARTS.contains(&name))
     }
 
-    /// The documents in what comes next, and its length.
+    /// The documents in the next part, and its length.
     pub(super) fn next(&mut self, text: &str, line: u64) -> Result<(usize, Vec<String>), Broken> {
         if text.starts_with('}') && self.place != Place::Behind {
             self.place = match self.place {

@@ -37,7 +37,7 @@ const PLACES: [(&str, &[&str]); 12] = [
     ),
 ];
 
-/// What the header says.
+/// A table's layout, as its header gives it.
 #[derive(Debug)]
 pub(super) struct Table {
     delimiter: char,

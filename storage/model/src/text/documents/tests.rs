@@ -6,7 +6,7 @@ use super::*;
 /// Lines, and the ids of the devices that begin there.
 type Ids = Vec<(u64, String)>;
 
-/// What is found in a text that comes in pieces of this size: lines with ids, and faults.
+/// The items of a text that comes in pieces of this size: lines with ids, and faults.
 fn found(text: &str, piece: usize) -> Result<(Ids, Vec<InvalidDocument>), Unreadable> {
     let mut documents = Documents::default();
     let (mut ids, mut faults) = (Vec::new(), Vec::new());
@@ -156,7 +156,7 @@ fn a_table_with_a_header_is_a_list_of_devices() {
 }
 
 #[test]
-fn what_holds_no_documents_is_refused_once() {
+fn text_that_holds_no_documents_is_refused_once() {
     for (text, told) in [
         (
             "thermostat-1\nthermostat-2\n",

@@ -1,4 +1,4 @@
-//! What a device reads of its twin.
+//! A twin as its device reads it.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 

@@ -1,4 +1,4 @@
-//! The document that back ends read: the twin, and what the registry adds to it.
+//! The document that back ends read: the twin with fields from the registry.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 

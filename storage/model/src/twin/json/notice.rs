@@ -1,11 +1,12 @@
-//! What those who watch a twin are told.
+//! Notifications of twin changes.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::{Metadata, put_properties};
 use crate::time::Timestamp;
 use crate::twin::patch::Patch;
-use crate::twin::view::{ObjectRef, Stamp, ValueRef};
+use crate::twin::stamp::Stamp;
+use crate::twin::view::{ObjectRef, ValueRef};
 
 /// The body of a desired notification: the patch and `$version`, without which SDKs can't order it.
 #[derive(Debug, Clone, Copy)]
@@ -15,7 +16,7 @@ pub struct DesiredNotice<'a> {
     pub version: u64,
 }
 
-/// The body of a twin change event: what changed, nulls included, with its new metadata.
+/// The body of a twin change event: the changed properties, nulls included, with their new metadata.
 #[derive(Debug, Clone, Copy)]
 pub struct ChangeNotice<'a> {
     /// The whole twin's, after the change.
@@ -102,7 +103,7 @@ impl Serialize for Changed<'_> {
     }
 }
 
-/// `$metadata` of what a patch touches, all changed at the same moment. What it removes has none.
+/// `$metadata` of the properties that a patch sets, all with one timestamp. Removed properties have none.
 struct Touched<'a> {
     stamp: Stamp,
     inner: Option<ObjectRef<'a>>,

@@ -1,4 +1,4 @@
-//! What clients read.
+//! The JSON that clients read.
 
 use super::*;
 use crate::id::Generation;

@@ -97,7 +97,7 @@ fn a_change_of_a_twin_that_nobody_has_written_counts() {
     assert_eq!(version(there), 2);
 }
 
-/// What an import makes of an exported twin.
+/// The update that an import makes of an exported twin.
 fn imported(twin: &TwinRef<'_>) -> TwinUpdate {
     let section = |object, version, versioned| {
         let json = SectionJson {
@@ -141,7 +141,7 @@ fn an_exported_twin_changes_nothing_of_the_same_one() {
         assert!(update.is_empty(), "{update:?}");
     }
 
-    // What differs stays.
+    // Sections that differ stay.
     let mut update = imported(&twin);
     update.leave_out_unchanged(&old);
     assert!(update.desired.is_none(), "{update:?}");

@@ -7,9 +7,10 @@ use roost_model::{
 
 use crate::Command;
 use crate::op::{
-    DeleteDeadLetters, EnqueueMessage, Hold, LockFeedback, LockMessages, PurgeQueue, QueueLimits,
+    DeleteDeadLetters, EnqueueMessage, Hold, LockFeedback, LockMessages, PurgeQueue,
     ResubmitDeadLetter, SettleFeedback, SettleMessage, SweepQueues,
 };
+use crate::queue_limits::QueueLimits;
 
 /// One command of each kind, with every field set.
 pub(super) fn commands() -> Vec<Command> {

@@ -1,35 +1,35 @@
-//! What people do with dead letters.
+//! Deleting and resubmitting dead letters.
 
 use roost_model::{Identity, QueuedMessage};
 
-use super::QueueLimits;
 use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
+use crate::queue_limits::QueueLimits;
 use crate::rejection::Rejection;
 use crate::table::QUEUE;
 use crate::table::queue;
 
-/// Forgets one dead letter of an identity, or all of them; tells how many there were.
+/// Deletes one dead letter of an identity, or all of them; returns their number.
 ///
 /// Fails with [`Rejection::DeviceNotFound`] and [`Rejection::ModuleNotFound`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeleteDeadLetters {
-    /// Whose.
+    /// The owner of the queue.
     pub identity: Identity,
     /// Which; all when none is named.
     pub sequence: Option<u64>,
 }
 
-/// Puts a dead letter back into its queue, at its old place, as if it had not been delivered and had
-/// just been sent. Tells how many there were: one or none.
+/// Puts a dead letter back into its queue, at its old place, as if it had not been delivered and had just
+/// been sent. Returns how many there were: one or none.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and
 /// [`Rejection::QueueFull`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct ResubmitDeadLetter {
-    /// Whose.
+    /// The owner of the queue.
     pub identity: Identity,
-    /// Which.
+    /// The dead letter's sequence number.
     pub sequence: u64,
     /// The limits to hold.
     pub limits: QueueLimits,

@@ -8,9 +8,9 @@ use roost_model::{
     Timestamp,
 };
 
-use super::QueueLimits;
 use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
+use crate::queue_limits::QueueLimits;
 use crate::rejection::Rejection;
 use crate::table::QUEUE;
 use crate::table::queue;
@@ -19,7 +19,7 @@ use crate::table::queue;
 /// [`Rejection::MessageTooLarge`], [`Rejection::InvalidExpiry`] and [`Rejection::QueueFull`].
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct EnqueueMessage {
-    /// Whose queue.
+    /// The owner of the queue.
     pub identity: Identity,
     /// The row to be; see [`EnqueueMessage::new`].
     content: Vec<u8>,
@@ -43,7 +43,7 @@ pub struct Hold {
     pub receiver: ConnectionEpoch,
     /// How long the receiver may hold a message.
     pub duration: Duration,
-    /// Random: tells the locks from others.
+    /// Randomness for lock tokens.
     pub seed: u64,
 }
 
@@ -106,7 +106,7 @@ impl EnqueueMessage {
         let expires_at = match self.expires_at {
             None => context.at.saturating_add(limits.ttl),
             Some(asked) if asked > latest => return Err(Rejection::InvalidExpiry.into()),
-            // Sweeps do not look back: what is past expires now.
+            // Sweeps do not look back, so an expiry in the past becomes the present.
             Some(asked) => asked.max(context.at),
         };
         let mut queue = Queue::open(context, &self.identity)?;

@@ -3,33 +3,33 @@
 use roost_model::queue::Availability;
 use roost_model::{ConnectionEpoch, DeadLetterReason, Identity, QueuedMessage};
 
-use super::{Hold, QueueLimits};
+use super::Hold;
 use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
+use crate::queue_limits::QueueLimits;
 
-/// Messages that one lock looks at and does not hand out: held by others, or expired. Bounds the work
-/// of one entry; what lies behind is reached when they are gone.
+/// Messages that one lock looks at and does not hand out: held by others, or expired. Bounds the work of one
+/// entry; later messages are reached when they are gone.
 const SKIPPED: usize = 256;
 
-/// In the order in which they came; what has expired is given up on the way. Never refused: a session
+/// Locks messages in queue order, and dead-letters the expired ones that it passes. Never refused: a session
 /// that is not the device's gets nothing.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct LockMessages {
-    /// Whose queue.
+    /// The owner of the queue.
     pub identity: Identity,
     /// For whom and how long.
     pub hold: Hold,
     /// How many at most.
     pub most: u32,
-    /// What becomes of expired messages.
+    /// The limits for dead letters and feedback of expired messages.
     pub limits: QueueLimits,
 }
 
 /// Messages that a receiver was given.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Locked {
-    /// Their numbers, and how they stand now: each has its lock. `was_delivered` tells how it was
-    /// before this: whether a receiver had the message earlier.
+    /// The locked messages with their sequence numbers. `was_delivered` has its value from before this lock.
     pub messages: Vec<(u64, QueuedMessage)>,
     /// More could be had.
     pub more: bool,
@@ -43,13 +43,13 @@ impl LockMessages {
         if is_gone || queue.header.depth == 0 {
             return Ok(Locked::default());
         }
-        let found = self.look(context, &queue)?;
+        let found = self.find_lockable(context, &queue)?;
         if let Some(first) = found.first {
             queue.header.first = first;
         }
         for (sequence, message) in found.expired {
             let reason = DeadLetterReason::Expired;
-            queue.give_up(context, sequence, message, reason, &self.limits)?;
+            queue.move_to_dead_letters(context, sequence, message, reason, &self.limits)?;
         }
         let mut locked = Locked {
             messages: found.ready,
@@ -66,7 +66,7 @@ impl LockMessages {
         Ok(locked)
     }
 
-    fn look(&self, context: &Context<'_>, queue: &Queue<'_>) -> Result<Found, Stop> {
+    fn find_lockable(&self, context: &Context<'_>, queue: &Queue<'_>) -> Result<Found, Stop> {
         let mut found = Found::default();
         let mut skipped = 0;
         for row in queue.messages(context) {
@@ -93,7 +93,7 @@ impl LockMessages {
     }
 }
 
-/// What stands in a queue, from its begin on.
+/// The result of scanning a queue from its head.
 #[derive(Debug, Default)]
 struct Found {
     first: Option<u64>,

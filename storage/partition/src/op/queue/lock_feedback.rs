@@ -6,22 +6,22 @@ use roost_model::limits::FEEDBACK_BATCH_RECORDS;
 use roost_model::queue::Lock;
 use roost_model::{ConnectionEpoch, FeedbackBatch, LockToken};
 
-use super::QueueLimits;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
+use crate::queue_limits::QueueLimits;
 use crate::table::{FEEDBACK, feedback};
 
 /// Batches that are looked at for one that is free.
 const LOOKED_AT: usize = 1024;
 
-/// The oldest batch that nobody holds; if there is none, a new one of what waits, once
-/// [`FEEDBACK_BATCH_RECORDS`] records do or the oldest has waited long enough. Records of identities
-/// that are gone, or are others now, are dropped on the way. Never refused.
+/// Locks the oldest unlocked batch; if there is none, a new one of pending records, once
+/// [`FEEDBACK_BATCH_RECORDS`] are pending or the oldest has waited long enough. Records of identities that
+/// were deleted or created again, are dropped on the way. Never refused.
 ///
 /// Source: IoT Hub developer guide, cloud-to-device messages, message feedback.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct LockFeedback {
-    /// Random: tells the lock from others.
+    /// Randomness for lock tokens.
     pub seed: u64,
     /// How long the receiver may hold it.
     pub duration: Duration,
@@ -54,7 +54,7 @@ impl LockFeedback {
         Ok(Some((token, Box::new(batch))))
     }
 
-    /// A batch that was put together before and that nobody holds.
+    /// An existing batch that is not locked.
     fn waiting(
         &self,
         context: &mut Context<'_>,

@@ -3,16 +3,16 @@
 use roost_model::queue::Availability;
 use roost_model::{FeedbackStatus, Identity};
 
-use super::QueueLimits;
 use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
+use crate::queue_limits::QueueLimits;
 
-/// What receivers hold stays; the rest goes, at most `most` messages at once, and senders are told.
+/// Deletes up to `most` unlocked messages, with feedback to their senders. Locked messages stay.
 ///
 /// Fails with [`crate::Rejection::DeviceNotFound`] and [`crate::Rejection::ModuleNotFound`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct PurgeQueue {
-    /// Whose queue.
+    /// The owner of the queue.
     pub identity: Identity,
     /// Bounds the work of one entry.
     pub most: u32,
@@ -20,7 +20,7 @@ pub struct PurgeQueue {
     pub limits: QueueLimits,
 }
 
-/// What a purge did.
+/// The result of a purge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Purged {
     /// Messages that are gone.
@@ -54,7 +54,7 @@ impl PurgeQueue {
         }
         for (sequence, message) in &doomed {
             queue.remove(context, *sequence, message);
-            queue.tell(context, message, FeedbackStatus::Purged, &self.limits);
+            queue.add_feedback(context, message, FeedbackStatus::Purged, &self.limits);
         }
         queue.close(context);
         let count = u32::try_from(doomed.len()).unwrap_or(u32::MAX);

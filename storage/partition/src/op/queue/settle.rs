@@ -1,24 +1,24 @@
-//! Takes a receiver's word for a message.
+//! Settles a locked message.
 
 use roost_engine::SeededBug;
 use roost_model::queue::Fate;
 use roost_model::{FeedbackStatus, Identity, LockToken, Settlement};
 
-use super::QueueLimits;
 use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
+use crate::queue_limits::QueueLimits;
 use crate::rejection::Rejection;
 
 /// Fails with [`Rejection::LockLost`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SettleMessage {
-    /// Whose queue.
+    /// The owner of the queue.
     pub identity: Identity,
     /// Which lock on which message.
     pub token: LockToken,
-    /// What the receiver says.
+    /// The receiver's disposition.
     pub how: Settlement,
-    /// How often a message may be abandoned, and what is kept of one that was given up.
+    /// The limits on deliveries, dead letters and feedback.
     pub limits: QueueLimits,
 }
 
@@ -38,12 +38,12 @@ impl SettleMessage {
             }
             Fate::Completed => {
                 queue.remove(context, sequence, &message);
-                queue.tell(context, &message, FeedbackStatus::Success, limits);
+                queue.add_feedback(context, &message, FeedbackStatus::Success, limits);
                 context.tally.completed();
             }
             Fate::Requeued => queue.update(context, sequence, &message),
             Fate::DeadLettered(reason) => {
-                queue.give_up(context, sequence, message, reason, limits)?;
+                queue.move_to_dead_letters(context, sequence, message, reason, limits)?;
             }
         }
         queue.close(context);

@@ -1,10 +1,10 @@
-//! Takes a receiver's word for a batch of feedback.
+//! Settles a locked batch of feedback.
 
 use roost_model::queue::BatchFate;
 use roost_model::{LockToken, Settlement};
 
-use super::QueueLimits;
 use crate::context::{Context, Stop};
+use crate::queue_limits::QueueLimits;
 use crate::rejection::Rejection;
 use crate::table::{FEEDBACK, feedback};
 
@@ -13,7 +13,7 @@ use crate::table::{FEEDBACK, feedback};
 pub struct SettleFeedback {
     /// Which lock on which batch.
     pub token: LockToken,
-    /// What the receiver says; a rejected batch is gone.
+    /// The receiver's disposition; a rejected batch is gone.
     pub how: Settlement,
     /// How often a batch may be abandoned.
     pub limits: QueueLimits,

@@ -1,30 +1,29 @@
-//! Gives up what has expired.
+//! Removes expired messages and feedback.
 
 use roost_model::queue::Availability;
 use roost_model::{DeadLetterReason, Timestamp};
 
-use super::QueueLimits;
 use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
+use crate::queue_limits::QueueLimits;
 use crate::table::{FEEDBACK, QUEUE_EXPIRY, feedback, queue_expiry};
 
-/// Expired messages that are held when they are found stay until they are let go; so many of them are
-/// passed by.
+/// The most expired messages that one sweep skips because they are still locked.
 const HELD: usize = 4096;
 
-/// Messages become dead letters, feedback goes. The leader decides when; what is due is decided by the
-/// entry's time. Never refused.
+/// Dead-letters expired messages and deletes expired feedback. The leader decides when to sweep; expiry is
+/// judged by the entry's time. Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SweepQueues {
     /// Nothing that expired before is looked for: an earlier sweep has found it.
     pub from: Timestamp,
     /// Messages, and records of feedback, at once.
     pub most: u32,
-    /// What is kept of expired messages.
+    /// The limits for dead letters and feedback of expired messages.
     pub limits: QueueLimits,
 }
 
-/// What a sweep did.
+/// The result of a sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Swept {
     /// Messages that became dead letters.
@@ -74,7 +73,7 @@ impl SweepQueues {
         for (identity, sequence, message) in due {
             let mut queue = Queue::open(context, &identity)?;
             let reason = DeadLetterReason::Expired;
-            queue.give_up(context, sequence, message, reason, &self.limits)?;
+            queue.move_to_dead_letters(context, sequence, message, reason, &self.limits)?;
             queue.close(context);
         }
         Ok(count)

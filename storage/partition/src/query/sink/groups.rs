@@ -3,8 +3,10 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use roost_model::limits::{MAX_QUERY_GROUP_BYTES, MAX_QUERY_GROUPS};
-use roost_model::query::{Accumulator, AggregateFunction, Output, Program, Slot};
+use roost_model::limits::{MAX_QUERY_GROUP_BYTES, MAX_QUERY_GROUPS, MAX_QUERY_ROW_BYTES};
+use roost_model::query::{
+    Accumulator, AggregateFunction, Column, GroupTerm, Output, Program, Slot,
+};
 
 use super::render;
 use crate::query::answer::{GroupRow, QueryFailure, QueryPart};
@@ -39,9 +41,11 @@ impl Groups {
         }
     }
 
-    pub(super) fn take(&mut self, program: &Program, row: &Row<'_>) -> Result<(), QueryFailure> {
+    pub(super) fn add_row(&mut self, program: &Program, row: &Row<'_>) -> Result<(), QueryFailure> {
         let Output::Groups {
-            keys, aggregates, ..
+            keys,
+            aggregates,
+            columns,
         } = &program.output
         else {
             return Ok(());
@@ -49,7 +53,7 @@ impl Groups {
         let group = if keys.is_empty() {
             &mut self.all
         } else {
-            self.group(program, keys, row)?
+            self.group(program, keys, columns, row)?
         };
         let (mut before, mut after) = (0, 0);
         for (accumulator, (_, slot)) in group.aggregates.iter_mut().zip(aggregates) {
@@ -77,6 +81,7 @@ impl Groups {
         &mut self,
         program: &Program,
         keys: &[Slot],
+        columns: &[Column<GroupTerm>],
         row: &Row<'_>,
     ) -> Result<&mut GroupRow, QueryFailure> {
         let values = keys
@@ -86,7 +91,10 @@ impl Groups {
         match self.by_key.entry(values) {
             Entry::Occupied(group) => Ok(group.into_mut()),
             Entry::Vacant(free) => {
-                let places = keys.iter().map(|slot| row.place(program.lookup(*slot)));
+                check_row_size(columns, free.key())?;
+                let places = keys
+                    .iter()
+                    .map(|slot| row.sort_value(program.lookup(*slot)));
                 let group = GroupRow {
                     keys: free.key().clone(),
                     places: places.collect(),
@@ -104,4 +112,19 @@ impl Groups {
         }
         QueryPart::Groups(self.by_key.into_values().collect())
     }
+}
+
+/// Refuses a group whose row would be too large: a key is stored once, but many columns may repeat it.
+fn check_row_size(
+    columns: &[Column<GroupTerm>],
+    keys: &[Option<Vec<u8>>],
+) -> Result<(), QueryFailure> {
+    let selected = columns.iter().filter_map(|column| match column.value {
+        GroupTerm::Key(index) => keys.get(index)?.as_ref(),
+        GroupTerm::Aggregate(_) => None,
+    });
+    if selected.map(Vec::len).sum::<usize>() > MAX_QUERY_ROW_BYTES {
+        return Err(QueryFailure::RowTooLarge);
+    }
+    Ok(())
 }

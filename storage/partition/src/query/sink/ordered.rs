@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use roost_model::query::{Program, SortKey, SortTerm, SortValue};
 
-use super::rendered;
-use crate::error::PartitionError;
-use crate::query::Scene;
-use crate::query::answer::{QueryPart, QueryRow, QuerySlice, SortPlace};
+use super::render_row;
+use crate::query::RowSource;
+use crate::query::answer::{QueryFailure, QueryPart, QueryRow, QuerySlice, SortPlace};
 use crate::query::candidates::Candidate;
 use crate::query::row::Row;
 use crate::table::TWIN;
@@ -45,9 +44,9 @@ impl<'s> Ordered<'s> {
         }
     }
 
-    pub(super) fn take(&mut self, program: &Program, row: &Row<'_>) {
+    pub(super) fn add_row(&mut self, program: &Program, row: &Row<'_>) {
         let value = |key: &SortKey| match key.term {
-            SortTerm::Row(slot) => row.place(program.lookup(slot)),
+            SortTerm::Row(slot) => row.sort_value(program.lookup(slot)),
             SortTerm::Group(_) => SortValue::Undefined,
         };
         let place = SortPlace {
@@ -72,25 +71,25 @@ impl<'s> Ordered<'s> {
 
     pub(super) fn finish(
         mut self,
-        scene: &Scene<'_>,
+        source: &RowSource<'_>,
         program: &Program,
-    ) -> Result<QueryPart, PartitionError> {
+    ) -> Result<QueryPart, QueryFailure> {
         let mut rows = Vec::new();
         for Placed { place, .. } in std::mem::take(&mut self.first).into_sorted_vec() {
             if self.bytes == 0 {
                 self.more = true;
                 break;
             }
-            let twin = scene.view.get(TWIN, &scene.prefix.key(&place.key))?;
+            let twin = source.view.get(TWIN, &source.prefix.key(&place.key))?;
             let candidate = Candidate {
                 key: &place.key,
                 twin: twin.as_deref(),
                 identity: None,
             };
-            let row = Row::new(scene, &candidate)?;
-            let json = rendered(program, &row)?;
-            if let Some(error) = scene.trouble.take() {
-                return Err(error);
+            let row = Row::new(source, &candidate)?;
+            let json = render_row(program, &row)?;
+            if let Some(error) = source.first_error.take() {
+                return Err(error.into());
             }
             if let Some(json) = json {
                 let row = QueryRow { place, json };

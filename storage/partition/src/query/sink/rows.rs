@@ -4,9 +4,8 @@ use std::ops::ControlFlow;
 
 use roost_model::query::Program;
 
-use super::rendered;
-use crate::error::PartitionError;
-use crate::query::answer::{QueryPart, QueryRow, QuerySlice, SortPlace};
+use super::render_row;
+use crate::query::answer::{QueryFailure, QueryPart, QueryRow, QuerySlice, SortPlace};
 use crate::query::row::Row;
 
 /// The first ones that come, up to a number and a size.
@@ -14,7 +13,7 @@ use crate::query::row::Row;
 pub(in crate::query) struct Rows {
     rows: Vec<QueryRow>,
     limit: usize,
-    /// What may still come.
+    /// The remaining budget in bytes.
     bytes: usize,
 }
 
@@ -27,12 +26,12 @@ impl Rows {
         }
     }
 
-    pub(super) fn take(
+    pub(super) fn add_row(
         &mut self,
         program: &Program,
         row: &Row<'_>,
-    ) -> Result<ControlFlow<()>, PartitionError> {
-        if let Some(json) = rendered(program, row)? {
+    ) -> Result<ControlFlow<()>, QueryFailure> {
+        if let Some(json) = render_row(program, row)? {
             let place = SortPlace {
                 values: Vec::new(),
                 key: row.key.to_vec(),

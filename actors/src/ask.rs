@@ -1,0 +1,152 @@
+//! Sends a request to any node or to a partition's leader. A request to this node itself is not encoded.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_cluster::rpc;
+use roost_cluster::rpc::CallError;
+use roost_model::{ErrorCode, NodeId, PartitionId};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::node::{Context, offload};
+use crate::wire::encoding::{decode_answer, encode_request};
+use crate::wire::error::{HubError, Refused};
+use crate::wire::reply::ReplyPort;
+use crate::wire::request::{Answer, Request};
+
+/// How long a node may take for a request that it only has to queue or look up.
+pub(crate) const NODE_DEADLINE: Duration = Duration::from_secs(5);
+/// The pause before a leader is looked for again.
+const RETRY: Duration = Duration::from_millis(15);
+/// Bytes of an answer that count as one thing to work on.
+const BYTES_PER_ITEM: usize = 512;
+
+/// Asks a node, once.
+pub(crate) async fn node<R: Request<Address = ()>>(
+    context: &Arc<Context>,
+    node: NodeId,
+    request: R,
+    deadline: Duration,
+) -> Answer<R> {
+    send_request(context, node, (), request, Instant::now() + deadline).await
+}
+
+/// Asks a partition's leader, and follows changes of leader until `deadline` has passed.
+///
+/// A request that a node refused because it does not lead was not started, so it is sent again.
+/// After a timeout or a broken link, the request's retry rule decides.
+pub(crate) async fn leader<R: Request<Address = PartitionId>>(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: R,
+    deadline: Duration,
+) -> Result<R::Answer, HubError> {
+    let give_up = Instant::now() + deadline;
+    loop {
+        let refused = match leader_once(context, partition, request.clone(), give_up).await {
+            Ok(answer) => return Ok(answer),
+            Err(refused) => refused,
+        };
+        context.check_not_deleted()?;
+        if !matches!(refused, Refused::NotLeader(_)) || Instant::now() >= give_up {
+            return Err(refused.into());
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+/// Asks the node that seems to lead a partition, once.
+pub(crate) async fn leader_once<R: Request<Address = PartitionId>>(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: R,
+    give_up: Instant,
+) -> Answer<R> {
+    let node = context
+        .hub
+        .route(partition)
+        .ok_or(Refused::NotLeader(None))?;
+    let answer = send_request(context, node, partition, request, give_up).await;
+    if let Err(Refused::NotLeader(leader)) = &answer
+        && node != context.cluster.me()
+    {
+        context.hub.misrouted(partition, node, *leader);
+    }
+    answer
+}
+
+async fn send_request<R: Request>(
+    context: &Arc<Context>,
+    node: NodeId,
+    address: R::Address,
+    request: R,
+    give_up: Instant,
+) -> Answer<R> {
+    let may_repeat = request.may_repeat();
+    if node == context.cluster.me() {
+        let (send, answer) = oneshot::channel();
+        let reply = ReplyPort::new(move |answer| drop(send.send(answer)));
+        context
+            .dispatcher
+            .dispatch(context, request.into_call(address, reply));
+        // A leader that has lost its majority would wait for it for ever.
+        return match tokio::time::timeout_at(give_up, answer).await {
+            Ok(answer) => answer.unwrap_or(Err(Refused::Unknown)),
+            Err(_) => Err(unanswered(&CallError::TimedOut, may_repeat)),
+        };
+    }
+    let deadline = give_up
+        .saturating_duration_since(Instant::now())
+        .max(Duration::from_millis(1));
+    let payload = encode_request(address, &request);
+    drop(request);
+    let called = context.hub.call(node, payload, deadline).await;
+    let bytes = called.map_err(|error| unanswered(&error, may_repeat))?;
+    let decoded = offload::run(bytes.len() / BYTES_PER_ITEM, move || {
+        decode_answer::<R>(&bytes)
+    });
+    decoded.await.unwrap_or(Err(Refused::Unknown))
+}
+
+/// Turns a failed call into a refusal, by the request's retry rule.
+fn unanswered(error: &CallError, may_repeat: bool) -> Refused {
+    match error {
+        // A retry would be just as large.
+        CallError::TooLarge(_)
+        | CallError::Refused {
+            code: rpc::Refused::ANSWER_TOO_LARGE,
+            ..
+        } => Refused::rejected(ErrorCode::MessageTooLarge, error.to_string()),
+        // Nothing was sent, or the node is not serving yet.
+        CallError::Unreachable | CallError::Refused { .. } => Refused::NotLeader(None),
+        CallError::TimedOut | CallError::Closed if may_repeat => Refused::NotLeader(None),
+        CallError::TimedOut | CallError::Closed => Refused::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unstarted_or_idempotent_requests_are_sent_again() {
+        let refused = |code| CallError::from(rpc::Refused::new(code, "no"));
+        let again = Refused::NotLeader(None);
+        for may_repeat in [true, false] {
+            assert_eq!(unanswered(&CallError::Unreachable, may_repeat), again);
+            let overloaded = refused(rpc::Refused::OVERLOADED);
+            assert_eq!(unanswered(&overloaded, may_repeat), again);
+            let too_large = [
+                CallError::TooLarge(1),
+                refused(rpc::Refused::ANSWER_TOO_LARGE),
+            ];
+            for error in too_large {
+                let refusal = unanswered(&error, may_repeat);
+                assert!(matches!(refusal, Refused::Rejected { .. }), "{error}");
+            }
+        }
+        assert_eq!(unanswered(&CallError::TimedOut, true), again);
+        assert_eq!(unanswered(&CallError::TimedOut, false), Refused::Unknown);
+    }
+}

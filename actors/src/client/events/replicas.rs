@@ -1,0 +1,111 @@
+//! Events are read at any replica.
+//!
+//! ```text
+//!                         ┌─ here, if this node has a replica that is fit ─┐
+//!  reader ─► place, wait ─┤                                                ├─► page
+//!                         └─ else another node's: followers, then leader ──┘
+//! ```
+//!
+//! Applied events are committed and never change, so a page is right at any replica. A reader that
+//! moves between replicas loses and repeats nothing: its position is a sequence number, and a
+//! replica that has not reached it does not answer. A reader that must see all acknowledged events
+//! passes the leader's end of the stream as a watermark, and only a replica that has applied
+//! everything before it answers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::{NodeId, PartitionId, StoredBatch};
+use tokio::time::Instant;
+
+use crate::ask;
+use crate::node::Context;
+use crate::node::events::{ReplicaError, ReplicaPage, read_replica};
+use crate::node::metrics::ReaderLocation;
+use crate::wire::error::{HubError, Refused};
+use crate::wire::events::{EncodedPage, EventRange, ReadEvents};
+
+/// Added to the reader's own wait, for the timeout of a remote read.
+const SLACK: Duration = Duration::from_secs(3);
+/// The pause after a round in which no replica answered.
+const RETRY: Duration = Duration::from_millis(50);
+
+/// Reads at the first replica that answers.
+///
+/// # Errors
+/// 503001 when none did until `give_up`, 500001 when none did and one cannot read its tables.
+pub(crate) async fn read_any_replica(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: EventRange,
+    give_up: Instant,
+) -> Result<ReplicaPage, HubError> {
+    loop {
+        context.check_not_deleted()?;
+        let mut damaged = None;
+        for lenient in [false, true] {
+            let request = EventRange { lenient, ..request };
+            match try_each_replica(context, partition, request).await {
+                Ok(page) => return Ok(page),
+                Err(ReplicaError::Damaged(error)) => damaged = Some(error),
+                Err(ReplicaError::Unfit) => {}
+            }
+        }
+        if Instant::now() >= give_up {
+            let unavailable = || HubError::unavailable("no replica of the partition answers now");
+            return Err(damaged.unwrap_or_else(unavailable));
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+/// Asks every replica once.
+async fn try_each_replica(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: EventRange,
+) -> Result<ReplicaPage, ReplicaError> {
+    let mut passed = match read_replica(context, partition, request, ReaderLocation::Here).await {
+        Ok(page) => return Ok(page),
+        Err(passed) => passed,
+    };
+    for node in context.hub.other_replicas(partition) {
+        match read_remote(context, node, partition, request).await {
+            Ok(page) => return Ok(page),
+            Err(ReplicaError::Unfit) => {}
+            Err(damaged) => passed = damaged,
+        }
+    }
+    Err(passed)
+}
+
+async fn read_remote(
+    context: &Arc<Context>,
+    node: NodeId,
+    partition: PartitionId,
+    request: EventRange,
+) -> Result<ReplicaPage, ReplicaError> {
+    let deadline = Duration::from_millis(u64::from(request.wait_ms)) + SLACK;
+    let request = ReadEvents {
+        partition,
+        range: request,
+    };
+    match ask::node(context, node, request, deadline).await {
+        Ok(EncodedPage {
+            batches,
+            next,
+            info,
+        }) => {
+            let batches = batches.into_iter().map(|bytes| {
+                StoredBatch::decode(bytes.into()).map_err(|error| ReplicaError::damaged(&error))
+            });
+            Ok(ReplicaPage {
+                batches: batches.collect::<Result<_, _>>()?,
+                next,
+                info,
+            })
+        }
+        Err(Refused::Rejected { reason, .. }) => Err(ReplicaError::damaged(&reason)),
+        Err(Refused::NotLeader(_) | Refused::Unknown) => Err(ReplicaError::Unfit),
+    }
+}

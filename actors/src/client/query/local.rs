@@ -1,0 +1,75 @@
+//! Answers queries for few rows from this node's own replicas.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_cluster::PartitionHandle;
+use roost_model::PartitionId;
+use roost_model::query::Program;
+use roost_partition::{QueryRun, QuerySlice};
+
+use crate::client::HubClient;
+use crate::node::query::inline;
+use crate::node::query::inline::InlineBudget;
+use crate::node::{Context, metrics};
+
+/// How long the replicas may take to apply all acknowledged writes. A follower learns the commit
+/// index within a heartbeat.
+const TIMEOUT: Duration = Duration::from_millis(20);
+
+/// Replicas that show everything that was acknowledged before the query.
+pub(super) struct LocalQuery {
+    context: Arc<Context>,
+    replicas: Vec<PartitionHandle>,
+    /// Shared by all partitions of a page.
+    budget: InlineBudget,
+}
+
+// === impl LocalQuery ===
+
+impl LocalQuery {
+    /// Waits for the local replicas of these partitions. They are used only if an index or a key
+    /// answers the query, and this node has them all.
+    pub(super) async fn prepare(
+        client: &HubClient,
+        text: &str,
+        program: &Program,
+        partitions: &[PartitionId],
+    ) -> LocalQuery {
+        let hub = &client.context.hub;
+        let replicas = match inline::is_eligible(text, program) {
+            true => hub.caught_up_replicas(partitions, TIMEOUT).await,
+            false => None,
+        };
+        LocalQuery {
+            context: Arc::clone(&client.context),
+            replicas: replicas.unwrap_or_default(),
+            budget: InlineBudget::default(),
+        }
+    }
+
+    /// Runs a slice on the local replica; the leader continues at `next`. `None` if the leader must
+    /// run all of it, as after a failure.
+    pub(super) fn run_slice(
+        &self,
+        partition: PartitionId,
+        program: &Program,
+        slice: &QuerySlice,
+    ) -> Option<QueryRun> {
+        let replica = self.replicas.iter().find(|one| one.id() == partition)?;
+        let begun = self.budget.query(replica.reader(), program, slice);
+        let (run, took) = begun.ok()??;
+        // The leader must learn which indexes are used or missing. It does so anyway when it runs
+        // the rest.
+        if inline::is_whole(program, &run, slice) {
+            let reports = &self.context.index_reports;
+            let used = run.used.as_ref();
+            let is_report_due = used.is_some_and(|used| reports.take_due(partition, used));
+            if is_report_due || !run.unindexed.is_empty() {
+                return None;
+            }
+        }
+        metrics::query_slice(&self.context.hub, &run.plan, run.looked_at, took);
+        Some(run)
+    }
+}

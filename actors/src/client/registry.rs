@@ -1,0 +1,144 @@
+//! The identity registry.
+
+mod bulk;
+pub(super) mod keys;
+mod parents;
+
+use futures::future::try_join_all;
+use roost_model::{DeviceId, Identity, Precondition};
+
+use super::HubClient;
+use crate::node::offload;
+use crate::wire::error::HubError;
+use crate::wire::registry::{
+    ChangeIdentity, ConnectionView, IdentityDraft, IdentityView, ListDevices, ListModules,
+    ReadConnection, ReadIdentity, ReadStatistics, RegisterIdentity, RegistryStatistics,
+    RemoveIdentity,
+};
+
+impl HubClient {
+    /// Registers an identity.
+    ///
+    /// # Errors
+    /// 409001 or 409301 when it exists, 404001 for a module without its device, 413002 and 413003 when
+    /// hub and device have as many identities as they may, 400028 for a parent that is none.
+    pub async fn create_identity(&self, draft: IdentityDraft) -> Result<IdentityView, HubError> {
+        let home = self.home(&draft.identity)?;
+        self.check_parent(&draft).await?;
+        self.ask(home, RegisterIdentity { draft }).await
+    }
+
+    /// Changes an identity. Sessions that the change revokes are cut when this returns.
+    ///
+    /// # Errors
+    /// 404001 or 404010 when there is none, 412001 when the precondition fails, 400028 for a parent
+    /// that is none.
+    pub async fn update_identity(
+        &self,
+        draft: IdentityDraft,
+        precondition: Precondition,
+    ) -> Result<IdentityView, HubError> {
+        let home = self.home(&draft.identity)?;
+        self.check_parent(&draft).await?;
+        self.ask(
+            home,
+            ChangeIdentity {
+                draft,
+                precondition,
+            },
+        )
+        .await
+    }
+
+    /// Reads an identity, linearizably.
+    ///
+    /// # Errors
+    /// 404001 or 404010 when there is none.
+    pub async fn identity(&self, identity: &Identity) -> Result<IdentityView, HubError> {
+        let home = self.home(identity)?;
+        let identity = identity.clone();
+        self.ask(home, ReadIdentity { identity }).await
+    }
+
+    /// Deletes an identity, a device's modules with it. Their sessions are cut when this returns.
+    ///
+    /// # Errors
+    /// 404001 or 404010 when there is none, 412001 when the precondition fails.
+    pub async fn delete_identity(
+        &self,
+        identity: &Identity,
+        precondition: Precondition,
+    ) -> Result<(), HubError> {
+        let home = self.home(identity)?;
+        let request = RemoveIdentity {
+            identity: identity.clone(),
+            precondition,
+        };
+        self.ask(home, request).await
+    }
+
+    /// The first `top` devices of the hub behind `after`, by id; modules are not listed.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn identities(
+        &self,
+        after: Option<DeviceId>,
+        top: usize,
+    ) -> Result<Vec<IdentityView>, HubError> {
+        self.context.check_not_deleted()?;
+        let limit = top as u32;
+        let asked = self.all_partitions().map(|partition| {
+            let after = after.clone();
+            self.ask(partition, ListDevices { after, limit })
+        });
+        let mut all: Vec<_> = try_join_all(asked).await?.into_iter().flatten().collect();
+        let count = all.len();
+        let first = move || {
+            all.sort_unstable_by(|a, b| a.record.identity.cmp(&b.record.identity));
+            all.truncate(top);
+            all
+        };
+        offload::run(count, first).await
+    }
+
+    /// Reads an identity's connection, linearizably.
+    ///
+    /// # Errors
+    /// 404001 or 404010 when there is no such identity.
+    pub async fn connection(&self, identity: &Identity) -> Result<ConnectionView, HubError> {
+        let home = self.home(identity)?;
+        let identity = identity.clone();
+        self.ask(home, ReadConnection { identity }).await
+    }
+
+    /// The modules of a device.
+    ///
+    /// # Errors
+    /// 404001 when there is no such device.
+    pub async fn modules(&self, device: &Identity) -> Result<Vec<IdentityView>, HubError> {
+        let home = self.home(device)?;
+        let device = device.clone();
+        self.ask(home, ListModules { device }).await
+    }
+
+    /// Counts over the whole registry.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn statistics(&self) -> Result<RegistryStatistics, HubError> {
+        self.context.check_not_deleted()?;
+        let asked = self
+            .all_partitions()
+            .map(|partition| self.ask(partition, ReadStatistics));
+        let mut sum = RegistryStatistics::default();
+        for part in try_join_all(asked).await? {
+            sum.total_devices += part.total_devices;
+            sum.enabled_devices += part.enabled_devices;
+            sum.disabled_devices += part.disabled_devices;
+            sum.connected_devices += part.connected_devices;
+            sum.total_modules += part.total_modules;
+        }
+        Ok(sum)
+    }
+}

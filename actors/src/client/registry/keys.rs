@@ -1,0 +1,60 @@
+//! New keys for identities.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use roost_model::{Identity, PartitionId, SymmetricKeys};
+use roost_partition::WhichKey;
+
+use crate::client::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::registry::ReplaceKeys;
+
+/// An identity's keys as they are now, or why they are as they were.
+pub type Regenerated = Result<SymmetricKeys, HubError>;
+
+impl HubClient {
+    /// Replaces or swaps the keys of identities, and returns the result for each, in no particular
+    /// order. Sessions that rely on a replaced key are closed when this returns.
+    pub async fn regenerate_keys(
+        &self,
+        identities: Vec<Identity>,
+        which: WhichKey,
+    ) -> Vec<(Identity, Regenerated)> {
+        let mut results = Vec::with_capacity(identities.len());
+        let mut homes: BTreeMap<PartitionId, Vec<Identity>> = BTreeMap::new();
+        for identity in identities {
+            match self.home(&identity) {
+                Ok(home) => homes.entry(home).or_default().push(identity),
+                Err(error) => results.push((identity, Err(error))),
+            }
+        }
+        let asked = homes
+            .into_iter()
+            .map(|(home, group)| self.regenerate_in(home, group, which));
+        results.extend(join_all(asked).await.into_iter().flatten());
+        results
+    }
+
+    async fn regenerate_in(
+        &self,
+        home: PartitionId,
+        group: Vec<Identity>,
+        which: WhichKey,
+    ) -> Vec<(Identity, Regenerated)> {
+        let request = ReplaceKeys {
+            identities: group.clone(),
+            which,
+        };
+        let error = match self.ask(home, request).await {
+            Ok(keys) => {
+                let keys = keys.into_iter().map(|one| one.map_err(HubError::from));
+                return group.into_iter().zip(keys).collect();
+            }
+
+            Err(error) => error,
+        };
+        let failed = |identity| (identity, Err(error.clone()));
+        group.into_iter().map(failed).collect()
+    }
+}

@@ -1,0 +1,91 @@
+//! Changes of the hub's settings: in force everywhere, and sessions cut, when they return.
+
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use roost_cluster::{AccessCommand, MetaCommand, MetaOutcome, MetaRejection};
+use roost_model::{ErrorCode, NodeId};
+
+use super::HubClient;
+use crate::ask;
+use crate::wire::error::HubError;
+use crate::wire::revocation::{AwaitRevision, RevalidateSessions};
+
+/// How long a node may take to apply a change before it counts as unreachable.
+const DEADLINE: Duration = Duration::from_secs(4);
+
+impl HubClient {
+    /// Changes the hub's policies or authorities.
+    ///
+    /// # Errors
+    /// As [`HubClient::revise`].
+    pub(super) async fn change_access(&self, change: AccessCommand) -> Result<(), HubError> {
+        let unit = self.context.hub.id();
+        self.revise(MetaCommand::Access { unit, change }).await
+    }
+
+    /// Changes the hub's settings. Returns when every reachable node has applied the change, and
+    /// every partition's leader has ended the sessions that it revokes.
+    ///
+    /// # Errors
+    /// The rule that says no. 503001 when the change was made, or may have been, and a partition has no
+    /// leader that confirms; making the change once more asks again.
+    pub(super) async fn revise(&self, command: MetaCommand) -> Result<(), HubError> {
+        let revision = self.propose(command).await?;
+        self.await_revision_everywhere(revision).await;
+        let revalidated = self
+            .all_partitions()
+            .map(|partition| self.ask(partition, RevalidateSessions { revision }));
+        try_join_all(revalidated).await.map(drop)
+    }
+
+    /// Has the cluster write a change that has a revision, and gives that.
+    ///
+    /// # Errors
+    /// The rule that says no; 503001 when the change may have been made.
+    pub(super) async fn propose(&self, command: MetaCommand) -> Result<u64, HubError> {
+        match self.context.cluster.propose_meta(command).await {
+            Ok(MetaOutcome::Revised(revision)) => Ok(revision),
+            Ok(MetaOutcome::Done) => Err(HubError::new(
+                ErrorCode::ServerError,
+                "the change was given no revision",
+            )),
+            Ok(MetaOutcome::Rejected(rejection)) => {
+                Err(HubError::new(code(&rejection), rejection.to_string()))
+            }
+            Err(error) => {
+                let code = ErrorCode::ServiceUnavailable;
+                Err(HubError::new(code, error.to_string()))
+            }
+        }
+    }
+
+    /// Waits until every reachable node knows the settings of a revision.
+    pub(super) async fn await_revision_everywhere(&self, revision: u64) {
+        let nodes = self.context.nodes().into_iter();
+        join_all(nodes.map(|node| self.await_revision_at(node, revision))).await;
+    }
+
+    /// An unreachable node is skipped: it applies the change before any later entry of the log, and
+    /// the partitions' leaders do not depend on it.
+    async fn await_revision_at(&self, node: NodeId, revision: u64) {
+        let request = AwaitRevision { revision };
+        if let Err(error) = ask::node(&self.context, node, request, DEADLINE).await {
+            tracing::warn!(%node, ?error, "a node did not confirm a change of the hub's settings");
+        }
+    }
+}
+
+fn code(rejection: &MetaRejection) -> ErrorCode {
+    match rejection {
+        MetaRejection::NotFormed => ErrorCode::ServiceUnavailable,
+        MetaRejection::PreconditionFailed | MetaRejection::AuthorityChanged => {
+            ErrorCode::PreconditionFailed
+        }
+        MetaRejection::NameTaken(_) => ErrorCode::GenericConflict,
+        MetaRejection::UnknownUnit => ErrorCode::IotHubNotFound,
+        MetaRejection::UnknownAuthority => ErrorCode::CertificateNotFound,
+        MetaRejection::LastOwner | MetaRejection::UnknownPolicy => ErrorCode::InvalidOperation,
+        _ => ErrorCode::ArgumentInvalid,
+    }
+}

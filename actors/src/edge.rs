@@ -1,0 +1,81 @@
+//! The device side, at the node that holds a device's socket. The protocols call [`DeviceClient`].
+
+mod link;
+mod method;
+mod queue;
+mod session;
+mod telemetry;
+mod trouble;
+mod twin;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use roost_model::{ErrorCode, Limits, Timestamp};
+
+use crate::node::Context;
+use crate::node::settings::Settings;
+use crate::wire::error::HubError;
+
+pub use crate::node::Delivery;
+pub use crate::node::link::SendFailure;
+pub use crate::node::method::{MethodReply, MethodRequest};
+pub use crate::node::session::EdgeSession;
+pub use crate::node::session::table::Sessions;
+pub use crate::wire::credential::Credential;
+pub use crate::wire::session::CloseReason;
+pub use session::AttachOptions;
+pub use telemetry::Receipt;
+
+/// The device side, from one node. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct DeviceClient {
+    pub(crate) context: Arc<Context>,
+}
+
+impl DeviceClient {
+    /// Whether clients may call the hub by this name.
+    pub fn is_hub(&self, host: &str) -> bool {
+        self.context.is_hub(host)
+    }
+
+    /// The hub's current settings; none before the cluster is formed.
+    pub fn settings(&self) -> Option<Settings> {
+        self.context.settings()
+    }
+
+    /// How long a connection stays that is to end because the node stops. Each asks once, when its node has
+    /// stopped to take new ones.
+    pub fn drain_delay(&self) -> Duration {
+        let context = &self.context;
+        let counted = context.node.sessions.load(Ordering::Relaxed);
+        let sessions = counted.max(context.sessions.len());
+        context
+            .node
+            .drain
+            .next_delay(sessions, context.timings.drain)
+    }
+
+    /// How long the last one stays at most.
+    pub fn max_drain_delay(&self) -> Duration {
+        self.context.timings.drain
+    }
+
+    /// The hub's current limits.
+    pub fn limits(&self) -> Limits {
+        self.context.limits()
+    }
+
+    /// The time of this node.
+    pub fn now(&self) -> Timestamp {
+        self.context.cluster.clock().now()
+    }
+}
+
+/// A session that its leader says is over ends here as well: its device must connect anew.
+fn close_if_superseded(session: &EdgeSession, error: &HubError) {
+    if error.code() == ErrorCode::ConnectionForcefullyClosedOnNewConnection {
+        session.close(CloseReason::Superseded);
+    }
+}

@@ -1,0 +1,247 @@
+//! The rules of a link, as a state machine without I/O or clocks.
+//!
+//! Each event gives effects, which take no time, and one action, whose result is the next event:
+//!
+//! ```text
+//!  (Idle) ─► FindLeader ─► (Probe) ─► Reattach ─► OpenPipe ─► Exchange ─► Exchange …
+//!     ▲                                                          │
+//!     └────────────── Disconnect ◄──── a failure at any step ◄───┘
+//! ```
+
+use std::collections::vec_deque::Iter;
+use std::time::Duration;
+use std::vec::Drain;
+
+use roost_cluster::Exceptions;
+use roost_model::NodeId;
+use roost_partition::AppendRejection;
+use tokio::time::Instant;
+
+use super::frames::{AnsweredFrame, Frames, LinkRecord};
+use crate::node::link::LinkMessage;
+
+/// Frames sent and not answered; more would only make batches smaller.
+pub(super) const FRAMES_IN_FLIGHT: usize = 8;
+/// After a failed attempt, a link with more sessions than this probes the leader before it sends their list.
+/// Attempts follow each other quickly during an election.
+pub(super) const FEW_SESSIONS: usize = 64;
+/// The first timeout of `ConfirmSessions`. It doubles with each expiry: on a congested path an answer takes seconds.
+const FIRST_ATTACH_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_ATTACH_TIMEOUT: Duration = Duration::from_secs(16);
+
+#[derive(Debug)]
+pub(super) enum LinkEvent<R> {
+    /// The link has no pipe and may connect. This is the first event.
+    Ready {
+        has_sessions: bool,
+    },
+    /// A message has reached the idle link.
+    Woken(LinkMessage<R>),
+    /// The presumed leader, and the number of sessions to reattach.
+    LeaderFound {
+        leader: NodeId,
+        sessions: usize,
+    },
+    LeaderUnreachable,
+    Probed(NodeId),
+    Reattached(NodeId),
+    AttachFailed(AttachFailure),
+    PipeOpened,
+    Queued(Vec<LinkMessage<R>>),
+    /// The leader's answer to the oldest frame.
+    Answered(Exceptions),
+    PipeEnded,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AttachFailure {
+    /// The node has refused, cannot be reached or was replaced as leader.
+    NotLeader,
+    TimedOut,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LinkAction {
+    /// Wait for a message. Gives `Woken`.
+    Idle,
+    /// Look up the route. Gives `LeaderFound` or `LeaderUnreachable`.
+    FindLeader,
+    /// Send `ConfirmSessions` without sessions. Gives `Probed` or `AttachFailed`.
+    Probe { leader: NodeId, timeout: Duration },
+    /// Send `ConfirmSessions` with all sessions. Gives `Reattached` or `AttachFailed`.
+    Reattach { leader: NodeId, timeout: Duration },
+    /// Gives `PipeOpened` or `LeaderUnreachable`.
+    OpenPipe(NodeId),
+    /// Send the frames from index `send_from` on, then wait. Gives `Answered`, `PipeEnded` or, with `has_room`,
+    /// `Queued`.
+    Exchange { send_from: usize, has_room: bool },
+    /// Drop the pipe and pause. Gives `Ready`.
+    Disconnect,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum LinkEffect<R> {
+    /// Resolve the receipts of a frame.
+    Complete(AnsweredFrame<R>),
+    /// Fail the receipt of a record whose session is closed.
+    Cancel(R),
+    CountRetry,
+    ReportDisorder,
+    /// An outage has ended, with `unanswered` frames left.
+    ReportRecovery {
+        took: Duration,
+        unanswered: usize,
+    },
+}
+
+/// Decides when a link connects, and which frames it sends and resends.
+#[derive(Debug)]
+pub(super) struct LinkMachine<R> {
+    unanswered: Frames<R>,
+    /// The start of the current outage.
+    broken_since: Option<Instant>,
+    last_attach_failed: bool,
+    attach_timeout: Duration,
+    /// A buffer that is reused, so that effects need no allocation.
+    effects: Vec<LinkEffect<R>>,
+}
+
+impl<R: LinkRecord> LinkMachine<R> {
+    pub(super) fn new() -> Self {
+        Self {
+            unanswered: Frames::new(),
+            broken_since: None,
+            last_attach_failed: false,
+            attach_timeout: FIRST_ATTACH_TIMEOUT,
+            effects: Vec::new(),
+        }
+    }
+
+    /// Takes the result of the previous action; returns the effects to apply and the action to perform after them.
+    pub(super) fn on(
+        &mut self,
+        event: LinkEvent<R>,
+        now: Instant,
+    ) -> (Drain<'_, LinkEffect<R>>, LinkAction) {
+        let action = match event {
+            LinkEvent::Ready { has_sessions } if !has_sessions && self.unanswered.is_empty() => {
+                LinkAction::Idle
+            }
+            LinkEvent::Ready { .. } => LinkAction::FindLeader,
+            LinkEvent::Woken(message) => {
+                self.pack_messages([message]);
+                // Idle time is no outage.
+                self.broken_since = None;
+                LinkAction::FindLeader
+            }
+            LinkEvent::LeaderFound { leader, sessions } => {
+                let timeout = self.attach_timeout;
+                match self.last_attach_failed && sessions > FEW_SESSIONS {
+                    true => LinkAction::Probe { leader, timeout },
+                    false => LinkAction::Reattach { leader, timeout },
+                }
+            }
+            LinkEvent::LeaderUnreachable => self.retry_connect(),
+            LinkEvent::Probed(leader) => {
+                let timeout = FIRST_ATTACH_TIMEOUT;
+                self.attach_timeout = timeout;
+                LinkAction::Reattach { leader, timeout }
+            }
+            LinkEvent::Reattached(leader) => {
+                self.attach_timeout = FIRST_ATTACH_TIMEOUT;
+                self.last_attach_failed = false;
+                LinkAction::OpenPipe(leader)
+            }
+            LinkEvent::AttachFailed(failure) => {
+                self.last_attach_failed = true;
+                if failure == AttachFailure::TimedOut {
+                    self.attach_timeout = (2 * self.attach_timeout).min(MAX_ATTACH_TIMEOUT);
+                }
+                self.retry_connect()
+            }
+            LinkEvent::PipeOpened => self.resend_unanswered(now),
+            LinkEvent::Queued(messages) => self.on_queued(messages, now),
+            LinkEvent::Answered(exceptions) => self.on_answered(exceptions, now),
+            LinkEvent::PipeEnded => self.begin_outage(now),
+        };
+        (self.effects.drain(..), action)
+    }
+
+    /// The frames that [`LinkAction::Exchange`] refers to.
+    pub(super) fn frames_from(&self, index: usize) -> Iter<'_, Vec<R>> {
+        self.unanswered.starting_at(index)
+    }
+
+    fn resend_unanswered(&mut self, now: Instant) -> LinkAction {
+        let cancel = |record| self.effects.push(LinkEffect::Cancel(record));
+        self.unanswered.remove_closed(cancel);
+        // With frames to resend, only an answer ends the outage: a leader that is handing over accepts
+        // sessions, but no records.
+        if self.unanswered.is_empty() {
+            self.end_outage(now);
+        }
+        self.exchange_from(0)
+    }
+
+    fn on_queued(&mut self, messages: Vec<LinkMessage<R>>, now: Instant) -> LinkAction {
+        let sent = self.unanswered.len();
+        let must_reattach = messages
+            .iter()
+            .any(|message| matches!(message, LinkMessage::Confirm));
+        self.pack_messages(messages);
+        match must_reattach {
+            true => self.begin_outage(now),
+            false => self.exchange_from(sent),
+        }
+    }
+
+    fn on_answered(&mut self, exceptions: Exceptions, now: Instant) -> LinkAction {
+        let mut rejections = exceptions.iter().map(|(_, rejection)| rejection);
+        if rejections.any(|rejection| matches!(rejection, AppendRejection::OutOfOrder { .. })) {
+            // An earlier frame was lost with a deposed leader; all frames are resent in order.
+            self.effects.push(LinkEffect::ReportDisorder);
+            return self.begin_outage(now);
+        }
+        let Some(frame) = self.unanswered.pop_answered(exceptions) else {
+            return self.begin_outage(now);
+        };
+        self.effects.push(LinkEffect::Complete(frame));
+        self.end_outage(now);
+        self.exchange_from(self.unanswered.len())
+    }
+
+    fn pack_messages(&mut self, messages: impl IntoIterator<Item = LinkMessage<R>>) {
+        let records = messages.into_iter().filter_map(|message| match message {
+            LinkMessage::Append(record) => Some(record),
+            LinkMessage::Attached | LinkMessage::Confirm => None,
+        });
+        let cancel = |record| self.effects.push(LinkEffect::Cancel(record));
+        self.unanswered.pack(records, cancel);
+    }
+
+    fn exchange_from(&self, send_from: usize) -> LinkAction {
+        let has_room = self.unanswered.len() < FRAMES_IN_FLIGHT;
+        LinkAction::Exchange {
+            send_from,
+            has_room,
+        }
+    }
+
+    fn retry_connect(&mut self) -> LinkAction {
+        self.effects.push(LinkEffect::CountRetry);
+        LinkAction::Disconnect
+    }
+
+    fn begin_outage(&mut self, now: Instant) -> LinkAction {
+        self.broken_since.get_or_insert(now);
+        LinkAction::Disconnect
+    }
+
+    fn end_outage(&mut self, now: Instant) {
+        if let Some(since) = self.broken_since.take() {
+            let (took, unanswered) = (now - since, self.unanswered.len());
+            self.effects
+                .push(LinkEffect::ReportRecovery { took, unanswered });
+        }
+    }
+}

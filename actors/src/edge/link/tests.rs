@@ -1,0 +1,307 @@
+//! The link's rules as tables. A row is an event, the effects and the action that it gives; it takes one second.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use roost_model::NodeId;
+use roost_partition::AppendRejection::{OutOfOrder, Superseded};
+use tokio::time::Instant;
+
+use super::LinkMessage::{Append, Attached, Confirm};
+use super::frames::{AnsweredFrame, FRAME_BYTES, LinkRecord};
+use super::machine::AttachFailure::{NotLeader, TimedOut};
+use super::machine::LinkAction::{self, *};
+use super::machine::LinkEffect::{self, *};
+use super::machine::LinkEvent::{self, *};
+use super::machine::{FEW_SESSIONS, FRAMES_IN_FLIGHT, LinkMachine};
+
+const LEADER: NodeId = NodeId(2);
+
+/// A record that is known by its size.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Record {
+    size: usize,
+    closed: Rc<Cell<bool>>,
+}
+
+impl LinkRecord for Record {
+    fn size(&self) -> usize {
+        self.size
+    }
+
+    fn is_session_closed(&self) -> bool {
+        self.closed.get()
+    }
+}
+
+type Row = (LinkEvent<Record>, Vec<LinkEffect<Record>>, LinkAction);
+
+struct Story {
+    machine: LinkMachine<Record>,
+    now: Instant,
+}
+
+impl Story {
+    fn new() -> Story {
+        Story {
+            machine: LinkMachine::new(),
+            now: Instant::now(),
+        }
+    }
+
+    fn connected() -> Story {
+        let mut story = Story::new();
+        story.assert_rows(connect());
+        story.assert_rows([(PipeOpened, vec![], send_from(0))]);
+        story
+    }
+
+    #[track_caller]
+    fn assert_rows(&mut self, rows: impl IntoIterator<Item = Row>) {
+        for (row, (event, effects, action)) in rows.into_iter().enumerate() {
+            self.now += Duration::from_secs(1);
+            let (given, next) = self.machine.on(event, self.now);
+            assert_eq!(
+                (Vec::from_iter(given), next),
+                (effects, action),
+                "row {row}"
+            );
+        }
+    }
+
+    fn frames(&self) -> Vec<Vec<usize>> {
+        let sizes = |frame: &Vec<Record>| frame.iter().map(Record::size).collect();
+        self.machine.frames_from(0).map(sizes).collect()
+    }
+}
+
+fn connect() -> [Row; 3] {
+    [
+        (ready(true), vec![], FindLeader),
+        (found(1), vec![], reattach(2)),
+        (Reattached(LEADER), vec![], OpenPipe(LEADER)),
+    ]
+}
+
+fn record(size: usize) -> Record {
+    let closed = Rc::default();
+    Record { size, closed }
+}
+
+fn ready(has_sessions: bool) -> LinkEvent<Record> {
+    Ready { has_sessions }
+}
+
+fn found(sessions: usize) -> LinkEvent<Record> {
+    let leader = LEADER;
+    LeaderFound { leader, sessions }
+}
+
+fn queued(sizes: &[usize]) -> LinkEvent<Record> {
+    Queued(sizes.iter().copied().map(record).map(Append).collect())
+}
+
+fn reattach(seconds: u64) -> LinkAction {
+    let (leader, timeout) = (LEADER, Duration::from_secs(seconds));
+    Reattach { leader, timeout }
+}
+
+fn send_from(send_from: usize) -> LinkAction {
+    Exchange {
+        send_from,
+        has_room: true,
+    }
+}
+
+fn stored(sizes: &[usize]) -> LinkEffect<Record> {
+    Complete(AnsweredFrame {
+        records: sizes.iter().copied().map(record).collect(),
+        exceptions: Vec::new(),
+    })
+}
+
+fn recovered(seconds: u64, unanswered: usize) -> LinkEffect<Record> {
+    let took = Duration::from_secs(seconds);
+    ReportRecovery { took, unanswered }
+}
+
+#[test]
+fn a_link_connects_only_for_sessions_or_unanswered_records() {
+    Story::new().assert_rows([
+        (ready(false), vec![], Idle),
+        (Woken(Attached), vec![], FindLeader),
+        (LeaderUnreachable, vec![CountRetry], Disconnect),
+        (ready(false), vec![], Idle),
+        (Woken(Append(record(1))), vec![], FindLeader),
+        (LeaderUnreachable, vec![CountRetry], Disconnect),
+        (ready(false), vec![], FindLeader),
+    ]);
+}
+
+#[test]
+fn many_sessions_are_listed_after_a_failure_only_when_a_probe_succeeds() {
+    let (leader, timeout) = (LEADER, Duration::from_secs(4));
+    Story::new().assert_rows([
+        (found(FEW_SESSIONS + 1), vec![], reattach(2)),
+        (AttachFailed(NotLeader), vec![CountRetry], Disconnect),
+        (found(FEW_SESSIONS), vec![], reattach(2)),
+        (AttachFailed(TimedOut), vec![CountRetry], Disconnect),
+        (found(FEW_SESSIONS + 1), vec![], Probe { leader, timeout }),
+        (Probed(LEADER), vec![], reattach(2)),
+        (Reattached(LEADER), vec![], OpenPipe(LEADER)),
+        (LeaderUnreachable, vec![CountRetry], Disconnect),
+        (found(FEW_SESSIONS + 1), vec![], reattach(2)),
+    ]);
+}
+
+#[test]
+fn the_attach_timeout_doubles_up_to_a_limit_and_is_reset_by_success() {
+    let mut story = Story::new();
+    for seconds in [2, 4, 8, 16, 16] {
+        story.assert_rows([
+            (found(1), vec![], reattach(seconds)),
+            (AttachFailed(TimedOut), vec![CountRetry], Disconnect),
+        ]);
+    }
+    story.assert_rows([
+        (found(1), vec![], reattach(16)),
+        (Reattached(LEADER), vec![], OpenPipe(LEADER)),
+        (LeaderUnreachable, vec![CountRetry], Disconnect),
+        (found(1), vec![], reattach(2)),
+    ]);
+}
+
+#[test]
+fn frames_are_sent_once_and_completed_in_order() {
+    Story::connected().assert_rows([
+        (queued(&[1, 2]), vec![], send_from(0)),
+        (Queued(vec![Attached]), vec![], send_from(1)),
+        (queued(&[3]), vec![], send_from(1)),
+        (Answered(vec![]), vec![stored(&[1, 2])], send_from(1)),
+        (Answered(vec![]), vec![stored(&[3])], send_from(0)),
+    ]);
+}
+
+#[test]
+fn a_frame_ends_with_the_record_that_fills_it() {
+    for frames in [
+        vec![vec![FRAME_BYTES - 2, 1, 5]],
+        vec![vec![FRAME_BYTES - 1, 1], vec![5, 6]],
+        vec![vec![2 * FRAME_BYTES], vec![1, FRAME_BYTES]],
+    ] {
+        let mut story = Story::connected();
+        story.assert_rows([(queued(&frames.concat()), vec![], send_from(0))]);
+        assert_eq!(story.frames(), frames);
+    }
+}
+
+#[test]
+fn the_queue_is_not_read_while_too_many_frames_are_in_flight() {
+    let last = FRAMES_IN_FLIGHT - 1;
+    let full = Exchange {
+        send_from: last,
+        has_room: false,
+    };
+    let mut story = Story::connected();
+    story.assert_rows((0..last).map(|sent| (queued(&[1]), vec![], send_from(sent))));
+    story.assert_rows([
+        (queued(&[2]), vec![], full),
+        (Answered(vec![]), vec![stored(&[1])], send_from(last)),
+    ]);
+}
+
+#[test]
+fn unanswered_frames_are_resent_after_every_kind_of_break() {
+    let disorder = Answered(vec![(0, Superseded), (1, OutOfOrder { expected: 1 })]);
+    let confirm = Queued(vec![Confirm, Append(record(3))]);
+    for (event, effects, frames) in [
+        (PipeEnded, vec![], vec![vec![1, 2]]),
+        (disorder, vec![ReportDisorder], vec![vec![1, 2]]),
+        (confirm, vec![], vec![vec![1, 2], vec![3]]),
+    ] {
+        let mut story = Story::connected();
+        story.assert_rows([
+            (queued(&[1, 2]), vec![], send_from(0)),
+            (event, effects, Disconnect),
+        ]);
+        story.assert_rows(connect());
+        story.assert_rows([(PipeOpened, vec![], send_from(0))]);
+        assert_eq!(story.frames(), frames);
+    }
+}
+
+#[test]
+fn an_answer_without_a_frame_ends_the_pipe() {
+    Story::connected().assert_rows([(Answered(vec![]), vec![], Disconnect)]);
+}
+
+#[test]
+fn only_the_records_that_an_answer_lists_are_rejected() {
+    let frame = || AnsweredFrame {
+        records: (1..=4).map(record).collect(),
+        exceptions: vec![(0, Superseded), (2, Superseded)],
+    };
+    let answer = Answered(frame().exceptions);
+    Story::connected().assert_rows([
+        (queued(&[1, 2, 3, 4]), vec![], send_from(0)),
+        (answer, vec![Complete(frame())], send_from(0)),
+    ]);
+    let stored = frame().outcomes().map(|(_, is_stored)| is_stored);
+    assert_eq!(Vec::from_iter(stored), [false, true, false, true]);
+}
+
+#[test]
+fn records_of_a_closed_session_are_neither_sent_nor_resent() {
+    let doomed = record(9);
+    let (append, cancel) = (|| Append(doomed.clone()), || Cancel(doomed.clone()));
+    let mixed = Queued(vec![append(), Append(record(1))]);
+    let mut story = Story::connected();
+    story.assert_rows([
+        (Queued(vec![append()]), vec![], send_from(0)),
+        (mixed, vec![], send_from(1)),
+    ]);
+    doomed.closed.set(true);
+    story.assert_rows([
+        (Queued(vec![append()]), vec![cancel()], send_from(2)),
+        (PipeEnded, vec![], Disconnect),
+    ]);
+    story.assert_rows(connect());
+    story.assert_rows([(PipeOpened, vec![cancel(), cancel()], send_from(0))]);
+    assert_eq!(story.frames(), [[1]]);
+}
+
+#[test]
+fn an_outage_lasts_from_the_first_break_to_the_first_answer() {
+    let mut story = Story::connected();
+    story.assert_rows([
+        (queued(&[1]), vec![], send_from(0)),
+        (queued(&[2]), vec![], send_from(1)),
+    ]);
+    for _ in 0..2 {
+        story.assert_rows([(PipeEnded, vec![], Disconnect)]);
+        story.assert_rows(connect());
+        story.assert_rows([(PipeOpened, vec![], send_from(0))]);
+    }
+    let first = vec![stored(&[1]), recovered(10, 1)];
+    story.assert_rows([
+        (Answered(vec![]), first, send_from(1)),
+        (Answered(vec![]), vec![stored(&[2])], send_from(0)),
+    ]);
+}
+
+#[test]
+fn an_outage_without_frames_ends_with_the_new_pipe_and_idle_time_is_none() {
+    let mut story = Story::connected();
+    story.assert_rows([(PipeEnded, vec![], Disconnect)]);
+    story.assert_rows(connect());
+    story.assert_rows([
+        (PipeOpened, vec![recovered(4, 0)], send_from(0)),
+        (PipeEnded, vec![], Disconnect),
+        (ready(false), vec![], Idle),
+        (Woken(Attached), vec![], FindLeader),
+        (found(1), vec![], reattach(2)),
+        (Reattached(LEADER), vec![], OpenPipe(LEADER)),
+        (PipeOpened, vec![], send_from(0)),
+    ]);
+}

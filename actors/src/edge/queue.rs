@@ -1,0 +1,129 @@
+//! Cloud-to-device messages, for devices.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::{Identity, LockToken, Settlement};
+use tokio::time::Instant;
+
+use super::DeviceClient;
+use crate::ask;
+use crate::node::auth::stranger::conceal_identity;
+use crate::node::session::EdgeSession;
+use crate::node::{Context, Delivery, ServeAtNode};
+use crate::wire::credential::Credential;
+use crate::wire::encoding::InnerTag;
+use crate::wire::error::HubError;
+use crate::wire::queue::{
+    DeliverMessages, HoldTime, ReceiveMessage, ReceivedMessage, SettleReceived, SettledBy,
+};
+use crate::wire::reply::ReplyPort;
+use crate::wire::session::EdgeAnswer;
+
+const DEADLINE: Duration = Duration::from_secs(10);
+/// How long a settlement is retried while the leader changes; by then the lock has expired.
+const SETTLE_RETRY_WINDOW: Duration = Duration::from_secs(60);
+const RETRY: Duration = Duration::from_millis(100);
+
+impl DeviceClient {
+    /// The next message of a device that has no session; none when none waits.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::attach`].
+    pub async fn receive(
+        &self,
+        identity: &Identity,
+        credential: Credential,
+        hold: HoldTime,
+    ) -> Result<Option<ReceivedMessage>, HubError> {
+        let request = ReceiveMessage {
+            identity: identity.clone(),
+            tag: InnerTag,
+            credential: credential.clone(),
+            hold,
+        };
+        let home = self.context.home(identity)?;
+        let answer = ask::leader(&self.context, home, request, DEADLINE).await;
+        let refused = |error| conceal_identity(&self.context, identity, &credential, error);
+        answer.map_err(refused)
+    }
+
+    /// Settles a message that a device received without a session.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::attach`], and 412002 when the device does not hold it.
+    pub async fn settle(
+        &self,
+        identity: &Identity,
+        credential: Credential,
+        lock: LockToken,
+        how: Settlement,
+    ) -> Result<(), HubError> {
+        let by = SettledBy::Credential(credential.clone());
+        let request = SettleReceived {
+            identity: identity.clone(),
+            tag: InnerTag,
+            by,
+            lock,
+            how,
+        };
+        let home = self.context.home(identity)?;
+        let answer = ask::leader(&self.context, home, request, DEADLINE).await;
+        let refused = |error| conceal_identity(&self.context, identity, &credential, error);
+        answer.map_err(refused)
+    }
+
+    /// Settles a message that a session received; goes on trying while the leader changes. A lock
+    /// that is lost by then means that the message was settled, or goes to another receiver.
+    ///
+    /// # Errors
+    /// 412002 for such a lock; a transient code when no leader was found while it lasted.
+    pub async fn settle_for(
+        &self,
+        session: &EdgeSession,
+        lock: LockToken,
+        how: Settlement,
+    ) -> Result<(), HubError> {
+        let give_up = Instant::now() + SETTLE_RETRY_WINDOW;
+        loop {
+            let request = SettleReceived {
+                identity: session.identity.clone(),
+                tag: InnerTag,
+                by: SettledBy::Session,
+                lock,
+                how,
+            };
+            match ask::leader(&self.context, session.partition, request, DEADLINE).await {
+                Err(error) if error.is_transient() && Instant::now() < give_up => {
+                    tokio::time::sleep(RETRY).await;
+                }
+                Err(error) => {
+                    let identity = &session.identity;
+                    tracing::debug!(%identity, %lock, %error, "a message was not settled");
+                    return Err(error);
+                }
+                Ok(()) => return Ok(()),
+            }
+        }
+    }
+}
+
+/// If the inbox has no room for all messages, the leader sends all again, and the protocol skips those that it has.
+impl ServeAtNode for DeliverMessages {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let Some(session) = context.session(&self.identity, self.epoch) else {
+            return reply.send(EdgeAnswer::NoSession);
+        };
+        let mut deliveries = self
+            .messages
+            .into_iter()
+            .map(Box::new)
+            .map(Delivery::Message);
+        let is_queued = deliveries.all(|delivery| session.inbox.push(delivery).is_ok());
+        reply.send(if is_queued {
+            EdgeAnswer::Accepted
+        } else {
+            EdgeAnswer::Full
+        });
+    }
+}

@@ -1,0 +1,165 @@
+//! Sessions at their edge: attaching, subscribing, and closing by order of the leader.
+
+mod detach;
+mod prove;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::{Channel, Channels, Event, Identity};
+
+use super::telemetry::with_model_id;
+use super::twin::desired::forward_due;
+use super::{DeviceClient, close_if_superseded};
+use crate::ask;
+use crate::node::auth::stranger::conceal_identity;
+use crate::node::link::{LinkHandle, LinkMessage};
+use crate::node::session::EdgeSession;
+use crate::node::{Context, ServeAtNode};
+use crate::wire::credential::Credential;
+use crate::wire::error::HubError;
+use crate::wire::reply::ReplyPort;
+use crate::wire::session::{
+    ATTACH_DEADLINE, AttachSession, CheckSessionsHeld, CloseSession, EdgeAnswer,
+    PromptConfirmation, SetSubscriptions,
+};
+use crate::wire::trouble::TroubleKind;
+
+const SUBSCRIBE_DEADLINE: Duration = Duration::from_secs(8);
+
+/// The parameters of a device's connection.
+#[derive(Debug, Clone)]
+pub struct AttachOptions {
+    /// The identity that it claims.
+    pub identity: Identity,
+    /// The proof of that identity.
+    pub credential: Credential,
+    /// A number for its protocol, kept for operators.
+    pub protocol: u8,
+    /// Whether it wants a fresh session.
+    pub clean: bool,
+    /// The Plug and Play model that it announced.
+    pub model_id: Option<String>,
+    /// The event to store when the connection is lost.
+    pub will: Option<Event>,
+}
+
+impl DeviceClient {
+    /// Checks the credential at the device's leader and attaches the device here.
+    ///
+    /// # Errors
+    /// 401003 for a credential that does not fit, whatever the identity is. For a genuine one 403012 when the
+    /// identity is disabled, and 404001 or 404010 when a policy's token names one that is not there. Transient codes
+    /// when the partition has no leader.
+    pub async fn attach(&self, options: AttachOptions) -> Result<Arc<EdgeSession>, HubError> {
+        let context = &self.context;
+        let identity = options.identity.clone();
+        let partition = context.home(&identity)?;
+        let model_id = options.model_id.as_deref();
+        let will = options
+            .will
+            .map(|will| with_model_id(will, model_id).into());
+        let credential = options.credential.clone();
+        let request = AttachSession {
+            identity: options.identity,
+            credential: options.credential,
+            node: context.cluster.me(),
+            incarnation: context.cluster.incarnation(),
+            protocol: options.protocol,
+            clean: options.clean,
+            model_id: options.model_id.clone(),
+            will,
+        };
+        let answer = ask::leader(context, partition, request, ATTACH_DEADLINE).await;
+        let refused = |error| {
+            self.refused(&identity, TroubleKind::ConnectionRefused, &error);
+            conceal_identity(context, &identity, &credential, error)
+        };
+        let attached = answer.map_err(refused)?;
+        let session = EdgeSession::new(identity, partition, options.model_id, attached);
+        let session = Arc::new(session);
+        context.sessions.insert(Arc::clone(&session));
+        // A deletion closes only the sessions that are in the table by then.
+        context.check_not_deleted()?;
+        if let Some(permit) = LinkHandle::of(context, partition).reserve().await {
+            permit.send(LinkMessage::Attached);
+        }
+        Ok(session)
+    }
+
+    /// Changes a session's subscriptions, and returns all of them. Deliveries begin when this
+    /// returns, or a little earlier.
+    ///
+    /// # Errors
+    /// The reason why the session is over; a transient code when the partition has no leader.
+    pub async fn subscribe(
+        &self,
+        session: &Arc<EdgeSession>,
+        change: impl FnOnce(Channels) -> Channels + Send,
+    ) -> Result<Channels, HubError> {
+        let mut current = session.channels.lock().await;
+        let channels = change(*current);
+        if channels == *current {
+            return Ok(channels);
+        }
+        let had = current.contains(Channel::DesiredProperties);
+        if !had {
+            // A change that came after an earlier subscription had ended is no news.
+            session.desired.lock().unsubscribed();
+        }
+        let request = SetSubscriptions {
+            identity: session.identity.clone(),
+            epoch: session.epoch,
+            channels,
+        };
+        let answer = ask::leader(
+            &self.context,
+            session.partition,
+            request,
+            SUBSCRIBE_DEADLINE,
+        )
+        .await;
+        let version = answer.inspect_err(|error| close_if_superseded(session, error))?;
+        *current = channels;
+        match version {
+            Some(version) if !had => {
+                session.desired.lock().subscribed(version);
+                forward_due(&self.context, session);
+            }
+            Some(_) => {}
+            None => session.desired.lock().unsubscribed(),
+        }
+        Ok(channels)
+    }
+}
+
+impl ServeAtNode for CloseSession {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let is_closed = context.partition_of(&self.identity).is_some_and(|home| {
+            context
+                .sessions
+                .close(home, &self.identity, self.epoch, self.reason)
+        });
+        reply.send(if is_closed {
+            EdgeAnswer::Accepted
+        } else {
+            EdgeAnswer::NoSession
+        });
+    }
+}
+
+impl ServeAtNode for PromptConfirmation {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let link = LinkHandle::of(context, self.partition);
+        context.runtime.spawn(async move {
+            link.confirm().await;
+            reply.send(());
+        });
+    }
+}
+
+impl ServeAtNode for CheckSessionsHeld {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        reply.send(context.sessions.hold(self.partition, &self.sessions));
+    }
+}

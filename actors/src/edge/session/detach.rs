@@ -1,0 +1,81 @@
+//! Detaching a session whose connection has ended.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::PartitionId;
+use roost_partition::DetachReason;
+
+use crate::ask;
+use crate::edge::DeviceClient;
+use crate::node::Context;
+use crate::node::session::EdgeSession;
+use crate::wire::session::{CloseReason, DetachSession};
+
+const DEADLINE: Duration = Duration::from_secs(5);
+/// The pause between attempts while there is no leader.
+const RETRY: Duration = Duration::from_secs(1);
+/// How long a disconnected device's last events may take to be stored: longer than a failover.
+const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
+
+impl DeviceClient {
+    /// Ends a session because its connection has ended; `lost` sends the will. The session's queued
+    /// events are stored first.
+    pub async fn detach(&self, session: &EdgeSession, lost: bool) {
+        self.context.sessions.remove(session);
+        session.inbox.clear();
+        // The log refuses a session's events after its detach.
+        let answered = async {
+            tokio::select! {
+                () = session.all_answered() => {}
+                _ = session.closed() => {}
+            }
+        };
+        if tokio::time::timeout(FLUSH_DEADLINE, answered)
+            .await
+            .is_err()
+        {
+            let identity = &session.identity;
+            tracing::warn!(%identity, "a device has gone, and its last events are not stored");
+        }
+        let why = match session.close_reason() {
+            // Only this node watches the clock for it.
+            Some(CloseReason::TokenExpired | CloseReason::CertificateExpired) => {
+                DetachReason::Expired
+            }
+            Some(_) => return, // the leader knows better than this node
+            None if lost => DetachReason::Lost,
+            None => DetachReason::Clean,
+        };
+        session.close(CloseReason::Shutdown);
+        let request = DetachSession {
+            identity: session.identity.clone(),
+            epoch: session.epoch,
+            why,
+        };
+        let (identity, partition) = (session.identity.clone(), session.partition);
+        match ask::leader(&self.context, partition, request.clone(), DEADLINE).await {
+            Ok(()) => {}
+            Err(error) if error.is_transient() => {
+                tracing::info!(%identity, %error, "the end of a session was not told yet");
+                let context = Arc::clone(&self.context);
+                self.context
+                    .runtime
+                    .spawn(async move { retry_detach(&context, partition, request).await });
+            }
+            Err(error) => tracing::info!(%identity, %error, "the end of a session was not told"),
+        }
+    }
+}
+
+/// Retries until a leader answers, because only this node knows how the session ended. The request
+/// is idempotent.
+async fn retry_detach(context: &Arc<Context>, partition: PartitionId, request: DetachSession) {
+    loop {
+        tokio::time::sleep(RETRY).await;
+        match ask::leader(context, partition, request.clone(), DEADLINE).await {
+            Err(error) if error.is_transient() => {}
+            _ => return,
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Credentials that come without a new connection: over AMQP they are put beside the links.
+
+use std::time::Duration;
+
+use roost_model::{ConnectionEpoch, Identity, Timestamp};
+
+use crate::ask;
+use crate::edge::{DeviceClient, close_if_superseded};
+use crate::node::auth::stranger::conceal_identity;
+use crate::node::session::EdgeSession;
+use crate::wire::credential::Credential;
+use crate::wire::error::HubError;
+use crate::wire::session::{ProveCredential, Proved};
+use crate::wire::trouble::TroubleKind;
+
+const PROVE_DEADLINE: Duration = Duration::from_secs(8);
+
+impl DeviceClient {
+    /// Checks a device's credential at its leader; gives when it runs out.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::attach`].
+    pub async fn prove(
+        &self,
+        identity: &Identity,
+        credential: Credential,
+    ) -> Result<Timestamp, HubError> {
+        let proved = self.prove_at_leader(identity, credential, None).await?;
+        Ok(proved.expires_at)
+    }
+
+    /// Replaces a session's credential, and returns the new one's expiry. Nothing else changes.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::attach`], then the session relies on what it did before; 400027 when the
+    /// session is over.
+    pub async fn renew(
+        &self,
+        slot: &EdgeSession,
+        credential: Credential,
+    ) -> Result<Timestamp, HubError> {
+        let session = Some(slot.epoch);
+        let proved = self
+            .prove_at_leader(&slot.identity, credential, session)
+            .await;
+        let proved = proved.inspect_err(|error| close_if_superseded(slot, error))?;
+        slot.renewed(proved.auth, Some(proved.expires_at));
+        Ok(proved.expires_at)
+    }
+
+    async fn prove_at_leader(
+        &self,
+        identity: &Identity,
+        credential: Credential,
+        session: Option<ConnectionEpoch>,
+    ) -> Result<Proved, HubError> {
+        let partition = self.context.home(identity)?;
+        let request = ProveCredential {
+            identity: identity.clone(),
+            credential: credential.clone(),
+            session,
+        };
+        let answer = ask::leader(&self.context, partition, request, PROVE_DEADLINE).await;
+        let refused = |error| {
+            self.refused(identity, TroubleKind::ConnectionRefused, &error);
+            conceal_identity(&self.context, identity, &credential, error)
+        };
+        answer.map_err(refused)
+    }
+}

@@ -1,0 +1,105 @@
+//! Telemetry at the edge: encoded once, and queued on the link to the leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use roost_model::{Event, Identity, MessageSource, Origin, SystemProperty, encode_record};
+use tokio::sync::oneshot;
+
+use super::DeviceClient;
+use crate::ask;
+use crate::node::auth::stranger::conceal_identity;
+use crate::node::link::{LinkHandle, LinkMessage, SendFailure, Submission};
+use crate::node::session::EdgeSession;
+use crate::wire::credential::Credential;
+use crate::wire::error::HubError;
+use crate::wire::session::CloseReason;
+use crate::wire::telemetry::SendEvents;
+use crate::wire::trouble::TroubleKind;
+
+const SEND_DEADLINE: Duration = Duration::from_secs(10);
+
+/// Resolves when an event is durable on a majority.
+pub type Receipt = oneshot::Receiver<Result<(), SendFailure>>;
+
+impl DeviceClient {
+    /// Queues an event behind the session's earlier ones, waiting for room.
+    ///
+    /// # Errors
+    /// The reason why the session is over.
+    pub async fn send(
+        &self,
+        session: &Arc<EdgeSession>,
+        event: Event,
+    ) -> Result<Receipt, SendFailure> {
+        let event = with_model_id(event, session.model_id.as_deref());
+        let link = LinkHandle::of(&self.context, session.partition);
+        // Held until the record is queued, so that events are stored in the order of calls.
+        let mut sequence = session.sequence.lock().await;
+        if let Some(reason) = session.close_reason() {
+            return Err(SendFailure::Closed(reason));
+        }
+        let permit = link
+            .reserve()
+            .await
+            .ok_or(SendFailure::Closed(CloseReason::Shutdown))?;
+        *sequence += 1;
+        let (done, receipt) = oneshot::channel();
+        let record = record(session, &event, *sequence);
+        permit.send(LinkMessage::Append(Submission {
+            session: session.open_record(),
+            record,
+            done,
+        }));
+        Ok(receipt)
+    }
+
+    /// Stores telemetry of a device without a session; all events or none.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::attach`].
+    pub async fn send_once(
+        &self,
+        identity: &Identity,
+        credential: Credential,
+        events: &[Event],
+    ) -> Result<(), HubError> {
+        let partition = self.context.home(identity)?;
+        let events = events.to_vec();
+        let request = SendEvents {
+            identity: identity.clone(),
+            credential: credential.clone(),
+            events,
+        };
+        let answer = ask::leader(&self.context, partition, request, SEND_DEADLINE).await;
+        let refused = |error| {
+            self.refused(identity, TroubleKind::MessageRefused, &error);
+            conceal_identity(&self.context, identity, &credential, error)
+        };
+        answer.map_err(refused)
+    }
+}
+
+/// An event with the model that its device speaks by. Only the hub says that.
+pub(crate) fn with_model_id(mut event: Event, model_id: Option<&str>) -> Event {
+    if let Some(model_id) = model_id {
+        let schema = (SystemProperty::DataSchema, model_id.to_owned());
+        event.system.push(schema);
+    }
+    event
+}
+
+fn record(session: &EdgeSession, event: &Event, sequence: u64) -> Bytes {
+    let origin = Origin {
+        identity: &session.identity,
+        generation: session.generation,
+        auth: session.auth(),
+        source: MessageSource::Telemetry,
+        epoch: session.epoch,
+        sequence,
+    };
+    let mut out = BytesMut::with_capacity(event.body.len() + 192);
+    encode_record(&mut out, &origin, event);
+    out.freeze()
+}

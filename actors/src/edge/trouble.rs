@@ -1,0 +1,66 @@
+//! Records refusals, so that operators can look up a device's troubles.
+
+use roost_model::{ErrorCode, Identity};
+
+use super::DeviceClient;
+use crate::node::trouble::ledger::Incident;
+use crate::wire::error::HubError;
+use crate::wire::trouble::TroubleKind;
+
+impl DeviceClient {
+    /// Records a refusal by the edge itself, to an authenticated device. `tracking_id` identifies
+    /// it in the log.
+    pub fn note_refusal(
+        &self,
+        identity: &Identity,
+        kind: TroubleKind,
+        code: ErrorCode,
+        reason: &str,
+        tracking_id: Option<&str>,
+    ) {
+        let incident = Incident {
+            kind,
+            code,
+            reason,
+            tracking_id,
+        };
+        self.context
+            .troubles
+            .refused(identity, incident, self.now());
+    }
+
+    /// Records a connection that was refused before the registry was read. Only the last few
+    /// hundred are kept.
+    pub fn note_claim(&self, identity: &Identity, code: ErrorCode, reason: &str) {
+        let incident = Incident {
+            kind: TroubleKind::ConnectionRefused,
+            code,
+            reason,
+            tracking_id: None,
+        };
+        self.context
+            .troubles
+            .claim_refused(identity, incident, self.now());
+    }
+
+    /// Gives the last refusal of an identity for this reason the name under which it stands in the log. Does nothing
+    /// when there was none.
+    pub fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
+        let troubles = &self.context.troubles;
+        troubles.name_refusal(identity, code, tracking_id);
+    }
+
+    /// Records a refusal by the leader.
+    pub(super) fn refused(&self, identity: &Identity, kind: TroubleKind, error: &HubError) {
+        let reason = error.to_string();
+        let incident = Incident {
+            kind,
+            code: error.code(),
+            reason: &reason,
+            tracking_id: None,
+        };
+        self.context
+            .troubles
+            .refused(identity, incident, self.now());
+    }
+}

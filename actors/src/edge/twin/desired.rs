@@ -1,0 +1,149 @@
+//! Notifications of desired properties at the device's edge: in the order of their versions, none
+//! twice, none left out.
+//!
+//! ```text
+//!  leader ── change n ──►┐                              ┌─► inbox ─► device
+//!  leader ── change n+2 ─►  feed: waits for n+1 ────────┤
+//!                        │     still missing after a while, no room in the inbox, another leader:
+//!  leader ◄── changed since n? ── n+1, n+2 ─────────────┘
+//! ```
+//!
+//! A notification may be lost with its leader. The edge asks the next leader about all subscribed
+//! sessions, and gets their missed changes. If the leader no longer has these, it sends all
+//! properties: the device then has every property, but is not told which were removed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use roost_model::PartitionId;
+
+use crate::ask;
+use crate::node::session::EdgeSession;
+use crate::node::twin::desired::DesiredFeed;
+use crate::node::{Context, Delivery, ServeAtNode, metrics};
+use crate::wire::reply::ReplyPort;
+use crate::wire::session::EdgeAnswer;
+use crate::wire::twin::{DeliverDesired, MissedChanges, ReadMissedDesired};
+
+/// Calls overtake each other: a change that is missing may be about to come.
+const TIMEOUT: Duration = Duration::from_millis(150);
+/// The pause after an unanswered request, and while the device does not read its socket.
+const RETRY: Duration = Duration::from_millis(500);
+const DEADLINE: Duration = Duration::from_secs(8);
+/// Sessions that are asked about in one call.
+const CHUNK: usize = 256;
+
+impl ServeAtNode for DeliverDesired {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let Some(session) = context.session(&self.identity, self.epoch) else {
+            return reply.send(EdgeAnswer::NoSession);
+        };
+        session
+            .desired
+            .lock()
+            .change(self.version, self.patch.into());
+        forward_due(context, &session);
+        reply.send(EdgeAnswer::Accepted);
+    }
+}
+
+/// Moves due changes into the inbox, and starts a catch-up if some are missing.
+pub(crate) fn forward_due(context: &Arc<Context>, session: &Arc<EdgeSession>) {
+    let mut feed = session.desired.lock();
+    push_due(&mut feed, session);
+    if feed.is_behind() && !feed.asking {
+        feed.asking = true;
+        let task = catch_up(Arc::clone(context), Arc::clone(session));
+        context.runtime.spawn(task);
+    }
+}
+
+fn push_due(feed: &mut DesiredFeed, session: &EdgeSession) {
+    feed.advance(|version, patch| {
+        let delivery = Delivery::Desired { version, patch };
+        session.inbox.push(delivery).is_ok()
+    });
+}
+
+/// Runs until nothing is missing any more, or the session is over.
+async fn catch_up(context: Arc<Context>, session: Arc<EdgeSession>) {
+    let mut pause = TIMEOUT;
+    loop {
+        tokio::select! {
+            _ = session.closed() => return,
+            () = tokio::time::sleep(pause) => {}
+        }
+        pause = RETRY;
+        let version = {
+            let mut feed = session.desired.lock();
+            push_due(&mut feed, &session);
+            if !feed.is_behind() {
+                feed.asking = false;
+                return;
+            }
+            feed.version()
+        };
+        if let Some(version) = version {
+            let known = vec![(Arc::clone(&session), version)];
+            fetch_missed(&context, session.partition, &known).await;
+        }
+    }
+}
+
+/// Asks a partition's leader about all subscribed sessions of this node, until all are up to date.
+pub(crate) async fn catch_up_all(context: Arc<Context>, sessions: Vec<Arc<EdgeSession>>) {
+    let subscribed = sessions.into_iter().filter_map(|session| {
+        let version = session.desired.lock().version()?;
+        Some((session, version))
+    });
+    let mut waiting: Vec<_> = subscribed.collect();
+    while let Some((first, _)) = waiting.first() {
+        let partition = first.partition;
+        let rest = waiting.split_off(waiting.len().min(CHUNK));
+        let answered = fetch_missed(&context, partition, &waiting).await;
+        if answered == 0 {
+            tokio::time::sleep(RETRY).await;
+        }
+        waiting.drain(..answered);
+        waiting.extend(rest);
+        waiting.retain(|(session, _)| session.close_reason().is_none());
+    }
+}
+
+/// Asks once; gives how many of the sessions are answered for.
+async fn fetch_missed(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    sessions: &[(Arc<EdgeSession>, u64)],
+) -> usize {
+    let known = sessions
+        .iter()
+        .map(|(session, version)| (session.identity.clone(), session.epoch, *version));
+    let request = ReadMissedDesired {
+        sessions: known.collect(),
+    };
+    let Ok(answers) = ask::leader(context, partition, request, DEADLINE).await else {
+        return 0;
+    };
+    for ((session, _), answer) in sessions.iter().zip(&answers) {
+        let mut feed = session.desired.lock();
+        if !answer.notices.is_empty() {
+            metrics::desired_caught_up(&context.hub);
+        }
+        feed.missed(notices_of(answer), answer.more);
+        push_due(&mut feed, session);
+        let behind = feed.is_behind();
+        drop(feed);
+        if behind {
+            forward_due(context, session);
+        }
+    }
+    answers.len()
+}
+
+fn notices_of(answer: &MissedChanges) -> Vec<(u64, Bytes)> {
+    let notices = answer.notices.iter();
+    let notices = notices.map(|(version, body)| (*version, Bytes::copy_from_slice(body)));
+    notices.collect()
+}

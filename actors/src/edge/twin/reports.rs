@@ -1,0 +1,75 @@
+//! Reported properties, batched for each session.
+//!
+//! A device may report again without waiting for an answer, and its last report must win. So a
+//! session has one request in flight, which carries all waiting reports in their order.
+
+use std::sync::Arc;
+
+use roost_model::{ErrorCode, Patch};
+use tokio::sync::oneshot;
+
+use crate::edge::DeviceClient;
+use crate::node::session::EdgeSession;
+use crate::wire::error::HubError;
+use crate::wire::trouble::TroubleKind;
+use crate::wire::twin::{Report, ReportProperties};
+
+impl DeviceClient {
+    /// Merges a patch into the session's reported properties; gives their new `$version`. Patches are merged
+    /// in the order of calls, whenever the futures are polled.
+    ///
+    /// # Errors
+    /// 412001 when they are at another `$version` than `expected`, 413001 when they would be larger
+    /// than they may, and as [`DeviceClient::twin`].
+    pub fn report(
+        &self,
+        session: &Arc<EdgeSession>,
+        patch: Patch,
+        expected: Option<u64>,
+    ) -> impl Future<Output = Result<u64, HubError>> + Send + use<> {
+        let mut answer = session.reports.push(Report { expected, patch });
+        let (devices, session) = (self.clone(), Arc::clone(session));
+        async move {
+            let _turn = session.reports.turn.lock().await;
+            loop {
+                match answer.try_recv() {
+                    Ok(reported) => return reported,
+                    Err(oneshot::error::TryRecvError::Empty) => devices.report_next(&session).await,
+                    // The call that had this report in its batch was cancelled.
+                    Err(oneshot::error::TryRecvError::Closed) => {
+                        let reason = "the request that carried the report was interrupted";
+                        return Err(HubError::new(ErrorCode::ServerError, reason));
+                    }
+                }
+            }
+        }
+    }
+
+    async fn report_next(&self, session: &EdgeSession) {
+        let (reports, callers) = session.reports.next_batch();
+        let request = ReportProperties {
+            identity: session.identity.clone(),
+            epoch: session.epoch,
+            reports,
+        };
+        let answers = match self.ask_for_session(session, request).await {
+            Ok(answers) => answers
+                .into_iter()
+                .map(|answer| {
+                    let answer = answer.map_err(HubError::from);
+                    let refused = |error: &_| {
+                        self.refused(&session.identity, TroubleKind::RequestRefused, error)
+                    };
+                    answer.inspect_err(refused)
+                })
+                .collect(),
+
+            Err(error) => vec![Err(error); callers.len()],
+        };
+
+        for (caller, answer) in callers.into_iter().zip(answers) {
+            // A device that has gone does not wait for its answer.
+            let _ = caller.send(answer);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! The hubs of a node: one [`ActorSystem`] for each, started and stopped as the meta state says.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use roost_cluster::Cluster;
+use roost_model::{ErrorCode, UnitId};
+use tokio::runtime::Handle;
+
+use crate::node::NodeResources;
+use crate::node::metrics::Gauges;
+use crate::node::timings::Timings;
+use crate::system::ActorSystem;
+use crate::wire::session::CloseReason;
+
+/// How often credentials are checked for expiry and gauges are set.
+const HOUSEKEEPING: Duration = Duration::from_secs(1);
+
+/// All hubs of the cluster, as one node serves them. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Hubs {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    runtime: Handle,
+    timings: Timings,
+    node: Arc<NodeResources>,
+    first: ActorSystem,
+    further: RwLock<BTreeMap<UnitId, ActorSystem>>,
+}
+
+impl Hubs {
+    /// Starts serving every hub that the cluster has or will have. Call it once for a node.
+    pub fn start(cluster: Cluster, timings: Timings) -> Hubs {
+        let node = Arc::new(NodeResources::default());
+        let first = ActorSystem::for_hub(cluster.first_hub(), timings.clone(), Arc::clone(&node));
+        let inner = Arc::new(Inner {
+            runtime: Handle::current(),
+            timings,
+            node,
+            first,
+            further: RwLock::default(),
+        });
+        let hubs = Hubs { inner };
+        tokio::spawn(hubs.clone().start_new_hubs());
+        tokio::spawn(hubs.clone().run_housekeeping());
+        hubs
+    }
+
+    /// The hub that the cluster was, or will be, formed with.
+    pub fn first(&self) -> ActorSystem {
+        self.inner.first.clone()
+    }
+
+    /// A hub by its number, from the moment that it is in this node's meta state.
+    pub fn get(&self, id: UnitId) -> Option<ActorSystem> {
+        let inner = &self.inner;
+        if id == inner.first.unit().id() {
+            return Some(self.first());
+        }
+        let hub = self.cluster().hub(id)?;
+        if let Some(system) = inner.further.read().get(&id) {
+            return Some(system.clone());
+        }
+        // The caller may be on a thread of an edge.
+        let _entered = inner.runtime.enter();
+        let mut further = inner.further.write();
+        let system = further.entry(id).or_insert_with(|| {
+            let system = ActorSystem::for_hub(hub, inner.timings.clone(), Arc::clone(&inner.node));
+            tokio::spawn(self.clone().remove_when_deleted(system.clone()));
+            system
+        });
+        Some(system.clone())
+    }
+
+    /// The hub that has this name or alias, in any case, with or without a port.
+    pub fn named(&self, host: &str) -> Option<ActorSystem> {
+        let id = self.cluster().meta().borrow().hub_named(host)?;
+        self.get(id)
+    }
+
+    /// All hubs, by number.
+    pub fn all(&self) -> Vec<ActorSystem> {
+        let mut ids = BTreeSet::from([self.inner.first.unit().id()]);
+        ids.extend(self.cluster().meta().borrow().units.keys());
+        ids.into_iter().filter_map(|id| self.get(id)).collect()
+    }
+
+    /// The cluster underneath.
+    pub fn cluster(&self) -> &Cluster {
+        self.inner.first.cluster()
+    }
+
+    /// Ends this node's sessions in all hubs; their devices reconnect elsewhere.
+    pub fn close_sessions(&self) {
+        self.all().iter().for_each(ActorSystem::close_sessions);
+    }
+
+    async fn start_new_hubs(self) {
+        let mut meta = self.cluster().meta();
+        loop {
+            // Looking a hub up starts it.
+            self.all();
+            if meta.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn remove_when_deleted(self, system: ActorSystem) {
+        system.unit().deleted().await;
+        self.inner.further.write().remove(&system.unit().id());
+        system
+            .sessions()
+            .close_all(CloseReason::Revoked(ErrorCode::IotHubNotFound));
+    }
+
+    /// Expires sessions and sets gauges, with one timer for all hubs.
+    async fn run_housekeeping(self) {
+        let mut tick = tokio::time::interval(HOUSEKEEPING);
+        let mut published = BTreeSet::<String>::new();
+        loop {
+            tick.tick().await;
+            let (mut labels, mut sessions) = (BTreeSet::new(), 0);
+            for system in self.all().iter().filter(|one| one.unit().name().is_some()) {
+                system.expire_sessions();
+                let (gauges, label) = (system.gauges(), system.unit().label());
+                gauges.publish(&label);
+                sessions += gauges.sessions;
+                labels.insert(label);
+            }
+            self.inner.node.sessions.store(sessions, Ordering::Relaxed);
+            // A series cannot be removed: those of deleted and renamed hubs stay at zero.
+            for gone in published.difference(&labels) {
+                Gauges::default().publish(gone);
+            }
+            published = labels;
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! A partition's leader: it serves requests, proposes commands and performs its duties, for one term.
+//!
+//! ```text
+//!  request ─┬─► a task of its own ──────────────────┬─► read barrier ─► tables
+//!           └─► partition actor ─► device actor ────┤
+//!  duties ──────────────────────────────────────────┴─► proposal, fenced by the term ─► log
+//! ```
+
+mod activity;
+mod admission;
+pub(crate) mod device;
+mod duties;
+mod events;
+mod identity_quota;
+mod method;
+pub(crate) mod partition;
+mod proposal;
+mod pump;
+mod query;
+mod queue;
+mod readers;
+mod registry;
+mod revocation;
+mod session;
+pub(crate) mod telemetry;
+pub(crate) mod term;
+mod twin;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use ractor::ActorRef;
+use roost_cluster::PartitionHandle;
+use roost_model::{ConnectionEpoch, Identity, IdentityRecord, NodeId, PartitionId, Timestamp};
+use roost_partition::{Reader, SessionState};
+
+use crate::ask;
+use crate::node::Context;
+use crate::node::settings::Settings;
+use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::request::{Answer, AtLeader, Request};
+use crate::wire::session::{CloseReason, CloseSession, EdgeAnswer};
+use device::Device;
+use partition::PartitionMessage;
+use query::indexing::Indexing;
+use readers::TermLeases;
+
+/// How long a session's end may take to reach its edge before the leader goes on without.
+const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
+/// Retries are needed because a session may end before its edge has learned of the grant.
+const CLOSE_TRIES: u32 = 4;
+const CLOSE_RETRY: Duration = Duration::from_millis(60);
+
+/// One term of leading one partition. Writes under it fail once the term is over.
+#[derive(Debug, Clone)]
+pub(crate) struct Leadership {
+    pub(crate) context: Arc<Context>,
+    pub(crate) handle: PartitionHandle,
+    pub(crate) term: u64,
+    state: Arc<TermState>,
+}
+
+/// The state that a leader keeps in memory, and loses with its term.
+#[derive(Debug)]
+struct TermState {
+    /// Set before any request is served or duty started.
+    actor: OnceLock<ActorRef<PartitionMessage>>,
+    leases: TermLeases,
+    indexing: Indexing,
+}
+
+/// Serves a request that passes no actor.
+pub(crate) trait ServeAtLeader: Request<Server = AtLeader, Address = PartitionId> {
+    fn serve(self, leadership: &Leadership) -> impl Future<Output = Answer<Self>> + Send;
+}
+
+// === impl Leadership ===
+
+impl Leadership {
+    fn new(context: Arc<Context>, handle: PartitionHandle, term: u64) -> Leadership {
+        let state = Arc::new(TermState {
+            actor: OnceLock::new(),
+            leases: TermLeases::new(&context, term),
+            indexing: Indexing::default(),
+        });
+        Leadership {
+            context,
+            handle,
+            term,
+            state,
+        }
+    }
+
+    pub(crate) fn partition(&self) -> PartitionId {
+        self.handle.id()
+    }
+
+    pub(crate) fn reader(&self) -> &Reader {
+        self.handle.reader()
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        self.context.cluster.clock().now()
+    }
+
+    /// Whether another node is about to lead.
+    pub(crate) fn is_handed_over(&self) -> bool {
+        self.handle.has_handed_over(self.term)
+    }
+
+    /// The hub's current settings; none before the cluster is formed.
+    pub(crate) fn settings(&self) -> Option<Settings> {
+        self.context.settings()
+    }
+
+    /// The read barrier (ReadIndex): waits until a majority has confirmed this leader, and every
+    /// write acknowledged before is applied here.
+    pub(crate) async fn barrier(&self) -> Result<(), Refused> {
+        let barrier = self.handle.read_barrier().await;
+        barrier.map_err(|not_leading| Refused::NotLeader(not_leading.leader))
+    }
+
+    /// Sends a message to the partition's actor. After the term it is dropped, and a reply port in
+    /// it answers by itself.
+    pub(crate) fn cast(&self, message: PartitionMessage) {
+        if let Some(actor) = self.state.actor.get() {
+            let _ = actor.cast(message);
+        }
+    }
+
+    /// Makes a device's actor check whether it has messages to deliver.
+    fn wake_device(&self, identity: Identity) {
+        self.cast(PartitionMessage::ForDevice(
+            identity,
+            Box::new(Device::wake_pump),
+        ));
+    }
+
+    /// An identity's record as it stands in the tables.
+    pub(crate) fn identity(&self, identity: &Identity) -> Result<Option<IdentityRecord>, Refused> {
+        self.reader().identity(identity).map_err(damaged)
+    }
+
+    /// An identity's record and its session, as they were together at one moment.
+    pub(crate) fn identity_with_session(
+        &self,
+        identity: &Identity,
+    ) -> Result<Option<(IdentityRecord, Option<SessionState>)>, Refused> {
+        let found = self.reader().identity_with_session(identity);
+        found.map_err(damaged)
+    }
+
+    /// An identity's record; 404001 or 404010 if there is none.
+    fn registered(&self, identity: &Identity) -> Result<IdentityRecord, Refused> {
+        self.identity(identity)?.ok_or_else(|| not_found(identity))
+    }
+
+    pub(crate) fn queue_limits(&self) -> roost_partition::QueueLimits {
+        (&self.context.limits()).into()
+    }
+
+    /// Tells an edge that a session is over. Best effort: the session is fenced in the log already,
+    /// so an unreachable edge can do no harm with it.
+    async fn close_session(
+        &self,
+        edge: NodeId,
+        identity: Identity,
+        epoch: ConnectionEpoch,
+        reason: CloseReason,
+    ) {
+        let request = CloseSession {
+            identity,
+            epoch,
+            reason,
+        };
+        for attempt in 0..CLOSE_TRIES {
+            tokio::time::sleep(CLOSE_RETRY * attempt).await;
+            match ask::node(&self.context, edge, request.clone(), CLOSE_DEADLINE).await {
+                Ok(EdgeAnswer::Accepted) => return,
+                Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) => {}
+                Err(_) => {
+                    let identity = &request.identity;
+                    return tracing::warn!(%edge, %identity, "an edge did not hear that a session ended");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Tracks whether a device's actor has work, so that idle ones can be passivated.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// An actor's work in flight; shared with the partition actor, which passivates idle actors.
+#[derive(Debug)]
+pub(crate) struct Activity {
+    started: Instant,
+    in_flight: AtomicUsize,
+    /// Milliseconds after `started` at which the last piece of work ended.
+    last_ended: AtomicU64,
+}
+
+/// One piece of work; counts as in flight until dropped.
+#[derive(Debug)]
+pub(crate) struct ActivityGuard(Arc<Activity>);
+
+impl Default for Activity {
+    fn default() -> Activity {
+        Activity {
+            started: Instant::now(),
+            in_flight: AtomicUsize::new(0),
+            last_ended: AtomicU64::new(0),
+        }
+    }
+}
+
+impl Activity {
+    fn begin(&self) {
+        self.in_flight.fetch_add(1, Ordering::AcqRel);
+    }
+
+    fn end(&self) {
+        let now = self.started.elapsed().as_millis() as u64;
+        self.last_ended.store(now, Ordering::Release);
+        self.in_flight.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    /// Whether nothing is in flight and nothing was for at least `after`.
+    pub(crate) fn idle_since(&self, now: Instant, after: Duration) -> bool {
+        let ended = self.started + Duration::from_millis(self.last_ended.load(Ordering::Acquire));
+        self.in_flight.load(Ordering::Acquire) == 0 && now.duration_since(ended) >= after
+    }
+}
+
+impl ActivityGuard {
+    pub(crate) fn begin(activity: &Arc<Activity>) -> ActivityGuard {
+        activity.begin();
+        ActivityGuard(Arc::clone(activity))
+    }
+}
+
+impl Drop for ActivityGuard {
+    fn drop(&mut self) {
+        self.0.end();
+    }
+}

@@ -1,0 +1,150 @@
+//! Checks a device's credential against the registry and the hub's settings.
+
+use roost_cluster::blocking;
+use roost_model::{
+    AuthScope, Authentication, ConnectionEpoch, ErrorCode, Identity, IdentityRecord, Level, Status,
+    SymmetricKeys,
+};
+use roost_partition::{Detach, DetachReason};
+
+use super::Leadership;
+use crate::node::auth;
+use crate::node::auth::Proof;
+use crate::wire::credential::Credential;
+use crate::wire::error::Refused;
+
+/// Authenticates a device and checks that it is enabled. Returns its record and the proof.
+///
+/// A refusal is repeated after a read barrier: a deposed leader has stale tables, and a refused
+/// device may never come back. An admission needs no barrier, because `apply` checks it again.
+///
+/// That an identity is disabled is an answer to its genuine credential only. See [`crate::auth::stranger`] for one that
+/// does not exist.
+pub(crate) async fn admit(
+    leadership: &Leadership,
+    identity: &Identity,
+    credential: &Credential,
+) -> Result<(IdentityRecord, Proof), Refused> {
+    match check_admission(leadership, identity, credential).await {
+        Err(Refused::Rejected { .. }) => {
+            leadership.barrier().await?;
+            check_admission(leadership, identity, credential).await
+        }
+        checked => checked,
+    }
+}
+
+async fn check_admission(
+    leadership: &Leadership,
+    identity: &Identity,
+    credential: &Credential,
+) -> Result<(IdentityRecord, Proof), Refused> {
+    let record = leadership.registered(identity)?;
+    let proof = verify_credential(leadership, &record, credential).await?;
+    check_enabled(leadership, &record)?;
+    Ok((record, proof))
+}
+
+/// The identity, if it exists and may connect.
+pub(crate) fn enabled_record(
+    leadership: &Leadership,
+    identity: &Identity,
+) -> Result<IdentityRecord, Refused> {
+    let record = leadership.registered(identity)?;
+    check_enabled(leadership, &record)?;
+    Ok(record)
+}
+
+/// Whether an identity may connect.
+fn check_enabled(leadership: &Leadership, record: &IdentityRecord) -> Result<(), Refused> {
+    let identity = &record.identity;
+    if record.effective_status(|device| leadership.identity(device))? == Status::Enabled {
+        Ok(())
+    } else {
+        Err(Refused::rejected(
+            ErrorCode::DeviceDisabled,
+            format!("{identity} is disabled"),
+        ))
+    }
+}
+
+/// Checks a device's credential against its record and the hub's policies and authorities.
+async fn verify_credential(
+    leadership: &Leadership,
+    record: &IdentityRecord,
+    credential: &Credential,
+) -> Result<Proof, Refused> {
+    let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
+    let trust = leadership.context.trust.of(&settings);
+    let device_keys = device_keys(leadership, &record.identity)?;
+    let now = leadership.now();
+    let proved = if credential.is_long_work() {
+        let (record, credential) = (record.clone(), credential.clone());
+        let verify = move || {
+            let keys = device_keys.as_ref();
+            auth::verify_device(&settings, &trust, &record, keys, &credential, now)
+        };
+        blocking::run(verify).await.map_err(|_| Refused::Unknown)?
+    } else {
+        let keys = device_keys.as_ref();
+        auth::verify_device(&settings, &trust, record, keys, credential, now)
+    };
+    proved.map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))
+}
+
+/// The keys of a module's device, which may sign for the module. `None` below level 2, whose nodes
+/// do not end such sessions when the keys are replaced.
+fn device_keys(
+    leadership: &Leadership,
+    identity: &Identity,
+) -> Result<Option<SymmetricKeys>, Refused> {
+    let is_known = leadership.context.meta.borrow().level > Level::FIRST;
+    if !identity.is_module() || !is_known {
+        return Ok(None);
+    }
+    let device = leadership.identity(&Identity::device(identity.device.clone()))?;
+    Ok(match device.map(|device| device.authentication) {
+        Some(Authentication::Sas(keys)) => Some(keys),
+        _ => None,
+    })
+}
+
+/// Whether a module's session relies on a key that its device has still. Both records may change on their own.
+fn has_device_key(
+    leadership: &Leadership,
+    identity: &Identity,
+    proof: &Proof,
+) -> Result<bool, Refused> {
+    if !identity.is_module() || proof.method.scope != AuthScope::Device {
+        return Ok(true);
+    }
+    let keys = device_keys(leadership, identity)?;
+    Ok(keys.is_some_and(|keys| proof.key.is_some_and(|key| keys.have(key))))
+}
+
+/// Ends a new session whose credential was revoked while it was being attached. `apply` cannot see
+/// this: policies and authorities are not in the partition's log, and a device's keys are not in
+/// its modules' records. Revalidation finds the sessions granted before it ran; this check finds
+/// the later ones.
+pub(crate) async fn recheck_grant(
+    leadership: &Leadership,
+    identity: &Identity,
+    epoch: ConnectionEpoch,
+    proof: &Proof,
+) -> Result<(), Refused> {
+    let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
+    let trust = leadership.context.trust.of(&settings);
+    if settings.grants(&proof.grant, &trust) && has_device_key(leadership, identity, proof)? {
+        return Ok(());
+    }
+    let detach = Detach {
+        identity: identity.clone(),
+        epoch,
+        why: DetachReason::Revoked,
+    };
+    leadership.propose(detach).await?;
+    Err(Refused::rejected(
+        ErrorCode::IotHubUnauthorized,
+        "the credential was revoked while the device connected",
+    ))
+}

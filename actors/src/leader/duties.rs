@@ -1,0 +1,25 @@
+//! The work that a leader does without being asked, begun and ended with its term.
+
+use futures::future::BoxFuture;
+
+use super::{Leadership, events, partition, query, queue, readers, revocation};
+
+/// The function is called before the term's first request is served, so it can subscribe to events
+/// without a gap. Its future is dropped, wherever it waits, when the term ends.
+type Duty = fn(Leadership) -> BoxFuture<'static, ()>;
+
+const DUTIES: &[Duty] = &[
+    |leader| Box::pin(partition::tick_actor(leader)),
+    |leader| Box::pin(partition::watch_edges(leader)),
+    |leader| Box::pin(revocation::revalidate_on_change(leader)),
+    |leader| Box::pin(readers::collect_leases(leader)),
+    |leader| Box::pin(queue::resume::wake_receivers(leader)),
+    |leader| Box::pin(queue::sweep::sweep_expired(leader)),
+    |leader| Box::pin(events::retention::enforce_retention(leader)),
+    |leader| Box::pin(query::indexing::build_indexes(leader)),
+];
+
+/// The duties of one term, not yet running.
+pub(super) fn prepare_duties(leadership: &Leadership) -> Vec<BoxFuture<'static, ()>> {
+    DUTIES.iter().map(|duty| duty(leadership.clone())).collect()
+}

@@ -1,0 +1,42 @@
+//! The bounds of a partition's event stream, and the checkpoints of consumer groups.
+
+pub(super) mod retention;
+
+use roost_partition::{DeleteCheckpoint, SetCheckpoint};
+
+use super::{Leadership, ServeAtLeader};
+use crate::wire::error::damaged;
+use crate::wire::events::{
+    Checkpoint, ReadCheckpoint, ReadPartitionInfo, RemoveCheckpoint, WriteCheckpoint,
+};
+use crate::wire::request::Answer;
+
+impl ServeAtLeader for ReadPartitionInfo {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        Ok(leadership.reader().bounds().into())
+    }
+}
+
+impl ServeAtLeader for ReadCheckpoint {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let stored = leadership.reader().checkpoint(&self.group);
+        Ok(stored.map_err(damaged)?.map(Checkpoint::from))
+    }
+}
+
+impl ServeAtLeader for WriteCheckpoint {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self { group, sequence } = self;
+        let stored = leadership.propose(SetCheckpoint { group, sequence }).await;
+        stored.map(Checkpoint::from)
+    }
+}
+
+impl ServeAtLeader for RemoveCheckpoint {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self { group } = self;
+        leadership.propose(DeleteCheckpoint { group }).await
+    }
+}

@@ -1,0 +1,47 @@
+//! Retention: trims events that exceed the hub's limits of age and size.
+
+use std::time::Duration;
+
+use roost_partition::{TrimEvents, retention};
+
+use crate::leader::Leadership;
+
+const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Duty: trims the partition's events at the configured interval.
+pub(crate) async fn enforce_retention(leadership: Leadership) {
+    let interval = leadership.context.timings.retention_interval;
+    loop {
+        tokio::time::sleep(interval.max(SHORTEST_INTERVAL)).await;
+        trim_events(&leadership).await;
+    }
+}
+
+/// Proposes a trim if there is something to trim; the decision is replicated, not the clock.
+async fn trim_events(leadership: &Leadership) {
+    let Some(settings) = leadership.settings() else {
+        return;
+    };
+    let kept = &settings.configuration.retention;
+    let may_drop_by_age = leadership.context.cluster.may_drop_by_age();
+    let age = if may_drop_by_age {
+        kept.age
+    } else {
+        Duration::MAX
+    };
+    let point = retention::trim_point(
+        leadership.reader(),
+        leadership.now(),
+        age,
+        kept.partition_size.bytes(),
+    );
+    let before = match point {
+        Ok(None) => return,
+        Ok(Some(before)) => before,
+        Err(error) => return tracing::error!(%error, "cannot decide on event retention"),
+    };
+    match leadership.propose(TrimEvents { before }).await {
+        Ok(_) => tracing::debug!(partition = %leadership.partition(), %before, "trimmed events"),
+        Err(refused) => tracing::debug!(?refused, "events were not trimmed by this leader"),
+    }
+}

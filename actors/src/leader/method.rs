@@ -1,0 +1,133 @@
+//! A direct method, at the leader: find the device's connection, wait for one if asked to, hand over.
+//!
+//! Nothing is replicated and nothing is tried twice once an edge may have it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::{Channel, ErrorCode, Identity};
+use roost_partition::SessionState;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::Leadership;
+use super::admission::enabled_record;
+use super::device::{Device, ServeAtDevice};
+use crate::ask;
+use crate::wire::encoding::InnerTag;
+use crate::wire::error::Refused;
+use crate::wire::method::{
+    DeliverMethod, InvocationResult, InvokeMethod, IsResultAwaited, ReturnMethodResult,
+};
+use crate::wire::reply::ReplyPort;
+use crate::wire::session::EdgeAnswer;
+
+/// The interval of checks that the caller still waits and that this node still leads.
+const RECHECK: Duration = Duration::from_secs(5);
+/// The back-off step for an edge that did not know the session.
+const RETRY: Duration = Duration::from_millis(50);
+
+impl ServeAtDevice for InvokeMethod {
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        let leadership = device.leadership.clone();
+        let limit = leadership.context.limits().max_methods_in_flight;
+        let in_flight = &leadership.context.invocations.at_leader;
+        let Some(permit) = in_flight.try_acquire(&self.identity, leadership.term, limit) else {
+            let code = ErrorCode::DeviceMaximumInFlightMethodsExceeded;
+            let reason = format!(
+                "the limit of method calls in flight is reached for {}",
+                self.identity
+            );
+            return reply.refuse(Refused::rejected(code, reason));
+        };
+        let subscribed = Arc::clone(&device.subscribed);
+        device.spawn(async move {
+            let confirmed = leadership.barrier().await;
+            if let Err(refused) =
+                confirmed.and_then(|()| enabled_record(&leadership, &self.identity))
+            {
+                return reply.refuse(refused);
+            }
+            reply.send(());
+            run_invocation(&leadership, self, &subscribed).await;
+            drop(permit);
+        });
+    }
+}
+
+async fn run_invocation(leadership: &Leadership, request: InvokeMethod, subscribed: &Notify) {
+    let (caller, number) = (request.invocation.caller, request.invocation.number);
+    let Some(result) = deliver_when_subscribed(leadership, request, subscribed).await else {
+        return;
+    };
+    let request = ReturnMethodResult { number, result };
+    // Best effort: the caller has a deadline of its own.
+    if let Err(refused) = ask::node(&leadership.context, caller, request, ask::NODE_DEADLINE).await
+    {
+        tracing::info!(%caller, ?refused, "the result of a method did not reach its caller");
+    }
+}
+
+/// Hands the invocation to the device's edge once the device has subscribed. `None` when the edge
+/// will return the result, or the caller has gone.
+async fn deliver_when_subscribed(
+    leadership: &Leadership,
+    request: InvokeMethod,
+    subscribed: &Notify,
+) -> Option<InvocationResult> {
+    let InvokeMethod {
+        identity,
+        invocation,
+    } = request;
+    let context = &leadership.context;
+    let give_up = Instant::now() + Duration::from_millis(u64::from(invocation.connect_ms));
+    let mut unknown_to_edge = 0;
+    loop {
+        let changed = subscribed.notified();
+        let mut pause = RECHECK;
+        if let Some(session) = subscribed_session(leadership, &identity) {
+            let request = DeliverMethod {
+                identity: identity.clone(),
+                epoch: session.epoch,
+                tag: InnerTag,
+                invocation: invocation.clone(),
+            };
+            match ask::node(context, session.node, request, ask::NODE_DEADLINE).await {
+                Ok(EdgeAnswer::Accepted) => return None,
+                Ok(EdgeAnswer::Full) => return Some(InvocationResult::TooMany),
+                Err(_) => return Some(InvocationResult::ConnectionLost),
+                // The session has ended and is not yet detached, or its edge has not yet learned of
+                // the grant.
+                Ok(EdgeAnswer::NoSession) => {
+                    unknown_to_edge += 1;
+                    pause = pause.min(RETRY * unknown_to_edge);
+                }
+            }
+        }
+        let next = give_up.min(Instant::now() + pause);
+        if tokio::time::timeout_at(next, changed).await.is_err() && next == give_up {
+            return Some(InvocationResult::NotOnline);
+        }
+        // During the wait, another node may have become leader, and the caller may have gone.
+        if leadership.barrier().await.is_err() {
+            return Some(InvocationResult::Unknown);
+        }
+        let (caller, number) = (invocation.caller, invocation.number);
+        let request = IsResultAwaited { number };
+        if ask::node(context, caller, request, ask::NODE_DEADLINE).await == Ok(false) {
+            return None;
+        }
+    }
+}
+
+fn subscribed_session(leadership: &Leadership, identity: &Identity) -> Option<SessionState> {
+    let session = leadership.reader().session(identity)?;
+    session
+        .channels
+        .contains(Channel::Methods)
+        .then_some(session)
+}

@@ -1,0 +1,298 @@
+//! The delivery pump: sends a device's cloud-to-device messages to its session, in order and within a window.
+//!
+//! ```text
+//!  enqueue ─► ┌──────┐  proposals, in order   ┌─────────┐
+//!  settled ─► │ pump │ ─────────────────────► │ the log │
+//!  wake    ─► │      │ ◄───────────────────── └─────────┘
+//!             └──────┘  outcomes, in order
+//!                 │ messages locked for the session
+//!                 ▼
+//!             outbox ─► edge ─► the session's inbox
+//! ```
+//!
+//! The partition's tables are the source of truth for waiting messages and their locks. A new pump reads the
+//! session's locked messages from them and sends these again; the edge drops duplicates. A device has a pump only
+//! while its queue needs one.
+//!
+//! [`DeliveryPump`] holds the rules as a pure state machine. The task in this file performs its actions.
+
+mod held;
+mod machine;
+mod outbox;
+mod proposal;
+pub(super) mod protocol;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesOrdered;
+use futures::{FutureExt as _, StreamExt as _};
+use roost_model::{ConnectionEpoch, Identity};
+use roost_partition::{EnqueueMessage, Hold, LockMessages};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
+
+use super::Leadership;
+use super::activity::{Activity, ActivityGuard};
+use crate::ask;
+use crate::node::random;
+use crate::wire::encoding::InnerTag;
+use crate::wire::error::{Refused, damaged};
+use crate::wire::queue::{DeliverMessages, EnqueuedMessage, MessageDraft, ReceivedMessage};
+use crate::wire::reply::ReplyPort;
+use crate::wire::session::EdgeAnswer;
+use machine::{DeliveryPump, WINDOW};
+use proposal::FinishedProposal;
+use protocol::{Load, Now, PumpAction, PumpCommand, PumpEvent, Receiver, StoredMessage, Wait};
+
+/// Capacity of a pump's command queue.
+const QUEUED_COMMANDS: usize = 256;
+/// The pause between a pump's failure and the start of the next one.
+const RESTART_DELAY: Duration = Duration::from_millis(500);
+
+/// The sending end of a pump's command queue. The pump ends when the last handle is dropped.
+#[derive(Debug, Clone)]
+pub(crate) struct PumpHandle(pub(crate) mpsc::Sender<PumpCommand<EnqueueRequest>>);
+
+/// A back end's request to store a message.
+#[derive(Debug)]
+pub(crate) struct EnqueueRequest {
+    pub(crate) draft: MessageDraft,
+    pub(crate) reply: ReplyPort<EnqueuedMessage>,
+    /// Keeps the device's actor active until the request is answered.
+    pub(crate) work: ActivityGuard,
+}
+
+#[derive(Debug)]
+struct PumpTask {
+    leadership: Leadership,
+    identity: Identity,
+    activity: Arc<Activity>,
+    commands: mpsc::Receiver<PumpCommand<EnqueueRequest>>,
+    proposals: FuturesOrdered<BoxFuture<'static, FinishedProposal>>,
+    /// Keeps the device's actor active: the pump ends with its actor.
+    busy: Option<ActivityGuard>,
+}
+
+// === impl PumpHandle ===
+
+impl PumpHandle {
+    pub(crate) fn start(
+        leadership: Leadership,
+        identity: Identity,
+        activity: Arc<Activity>,
+    ) -> PumpHandle {
+        let (sender, commands) = mpsc::channel(QUEUED_COMMANDS);
+        let task = PumpTask {
+            leadership: leadership.clone(),
+            identity: identity.clone(),
+            activity,
+            commands,
+            proposals: FuturesOrdered::new(),
+            busy: None,
+        };
+        tokio::spawn(async move {
+            let counted = leadership.context.pumps.join();
+            let ended = task.run().await;
+            drop(counted);
+            if let Err(refused) = ended {
+                tracing::debug!(%identity, ?refused, "messages are not delivered by this leader");
+                // A leader without a quorum is refused, too, and may still lead when the quorum is back.
+                tokio::time::sleep(RESTART_DELAY).await;
+                leadership.wake_device(identity);
+            }
+        });
+        PumpHandle(sender)
+    }
+}
+
+// === impl PumpTask ===
+
+impl PumpTask {
+    /// Runs until all handles are dropped, or until this leader can no longer read or lock messages.
+    async fn run(mut self) -> Result<(), Refused> {
+        // A deposed leader must not deliver from its stale tables.
+        self.leadership.barrier().await?;
+        let mut pump = DeliveryPump::new();
+        let mut event = PumpEvent::Tick;
+        loop {
+            let now = Now {
+                cluster: self.leadership.now(),
+                local: Instant::now(),
+            };
+            event = match pump.on(event, now) {
+                PumpAction::ReadReceiver => PumpEvent::Receiver(self.read_receiver()),
+                PumpAction::Load(load) => {
+                    let (cause, mut messages) = (load.cause, Vec::new());
+                    let error = self.load_messages(load, &mut messages).err();
+                    PumpEvent::Loaded {
+                        cause,
+                        messages,
+                        error,
+                    }
+                }
+                PumpAction::ProposeEnqueue { request, lock_for } => {
+                    self.propose_enqueue(request, lock_for).await
+                }
+                PumpAction::ProposeLock { epoch, most } => self
+                    .propose_lock(epoch, most)
+                    .await
+                    .unwrap_or_else(PumpEvent::LockFailed),
+                PumpAction::Deliver { to, messages } => self.deliver_batch(to, messages).await,
+                PumpAction::Wait(wait) => match self.next_event(wait).await {
+                    Some(event) => event,
+                    None => return Ok(()),
+                },
+                PumpAction::Stop(refused) => return Err(refused),
+            };
+        }
+    }
+
+    /// `None` when all handles are dropped.
+    async fn next_event(&mut self, wait: Wait) -> Option<PumpEvent<EnqueueRequest>> {
+        if wait.is_idle {
+            self.busy = None;
+        } else if self.busy.is_none() {
+            self.busy = Some(ActivityGuard::begin(&self.activity));
+        }
+        let timer = async {
+            sleep_until(wait.until?).await;
+            Some(PumpEvent::Tick)
+        };
+        tokio::select! {
+            biased;
+            Some(applied) = self.proposals.next(), if !self.proposals.is_empty() => {
+                let depth = || self.leadership.reader().queue_depth(&self.identity).ok();
+                Some(applied.into_event(depth))
+            }
+            command = self.commands.recv(), if wait.takes_commands => command.map(PumpEvent::Command),
+            tick = timer, if wait.until.is_some() => tick,
+        }
+    }
+
+    fn read_receiver(&self) -> Option<Receiver> {
+        let session = self.leadership.reader().session(&self.identity)?;
+        let (epoch, node) = (session.epoch, session.node);
+        session
+            .channels
+            .wants_messages()
+            .then_some(Receiver { epoch, node })
+    }
+
+    /// Reads messages in the order of their queue. After an error, `loaded` has those before it.
+    fn load_messages(&self, load: Load, loaded: &mut Vec<StoredMessage>) -> Result<(), Refused> {
+        let reader = self.leadership.reader();
+        let mut states = BTreeMap::new();
+        if let Some(epoch) = load.held_by {
+            let held = reader.held_by(&self.identity, epoch, self.leadership.now(), WINDOW);
+            states.extend(held.map_err(damaged)?);
+        }
+        states.extend(load.locked);
+        for (sequence, state) in states {
+            if let Some(content) = reader
+                .message_content(&self.identity, sequence)
+                .map_err(damaged)?
+            {
+                loaded.push(StoredMessage {
+                    sequence,
+                    state,
+                    content,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    async fn propose_enqueue(
+        &mut self,
+        request: EnqueueRequest,
+        lock_for: Option<ConnectionEpoch>,
+    ) -> PumpEvent<EnqueueRequest> {
+        let mut command = EnqueueMessage::new(
+            self.identity.clone(),
+            &request.draft.content,
+            request.draft.acknowledge,
+            request.draft.expires_at,
+            self.leadership.queue_limits(),
+        );
+        let leadership = &self.leadership;
+        let submitted = async {
+            command.hold = lock_for
+                .map(|epoch| new_hold(leadership, epoch))
+                .transpose()?;
+            leadership.submit(command).await
+        };
+        match submitted.await {
+            Ok(pending) => {
+                let finished =
+                    pending.map(|outcome| FinishedProposal::Enqueue(Box::new(request), outcome));
+                self.proposals.push_back(finished.boxed());
+                PumpEvent::EnqueueProposed {
+                    with_lock: lock_for.is_some(),
+                }
+            }
+            Err(refused) => {
+                request.reply.refuse(refused);
+                PumpEvent::Tick
+            }
+        }
+    }
+
+    async fn propose_lock(
+        &mut self,
+        epoch: ConnectionEpoch,
+        most: usize,
+    ) -> Result<PumpEvent<EnqueueRequest>, Refused> {
+        let leadership = &self.leadership;
+        if leadership
+            .reader()
+            .queue_depth(&self.identity)
+            .map_err(damaged)?
+            == 0
+        {
+            return Ok(PumpEvent::QueueEmpty);
+        }
+        let command = LockMessages {
+            identity: self.identity.clone(),
+            hold: new_hold(leadership, epoch)?,
+            most: u32::try_from(most).unwrap_or(u32::MAX),
+            limits: leadership.queue_limits(),
+        };
+        let pending = leadership.submit(command).await?;
+        self.proposals
+            .push_back(pending.map(FinishedProposal::Lock).boxed());
+        Ok(PumpEvent::LockProposed { most })
+    }
+
+    async fn deliver_batch(
+        &mut self,
+        to: Receiver,
+        messages: Vec<ReceivedMessage>,
+    ) -> PumpEvent<EnqueueRequest> {
+        let (context, count) = (&self.leadership.context, messages.len());
+        let request = DeliverMessages {
+            identity: self.identity.clone(),
+            epoch: to.epoch,
+            tag: InnerTag,
+            messages,
+        };
+        match ask::node(context, to.node, request, ask::NODE_DEADLINE).await {
+            Ok(EdgeAnswer::Accepted) => PumpEvent::Delivered { count },
+            Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) | Err(_) => PumpEvent::DeliveryFailed,
+        }
+    }
+}
+
+/// The terms of a new lock for a session.
+fn new_hold(leadership: &Leadership, receiver: ConnectionEpoch) -> Result<Hold, Refused> {
+    let seconds = leadership.context.limits().devicebound_lock_seconds;
+    Ok(Hold {
+        receiver,
+        duration: Duration::from_secs(seconds.into()),
+        seed: random::draw()?,
+    })
+}

@@ -1,0 +1,101 @@
+//! Queries at a partition's leader.
+
+pub(super) mod indexing;
+
+use std::time::{Duration, Instant};
+
+use roost_cluster::blocking;
+use roost_model::ErrorCode;
+use roost_model::query::{Program, Query};
+use roost_partition::{QueryFailure, QueryRun};
+
+use super::{Leadership, ServeAtLeader};
+use crate::node::metrics;
+use crate::node::query::inline;
+use crate::node::query::inline::InlineBudget;
+use crate::wire::error::{Refused, damaged};
+use crate::wire::query::{QueryAnswer, RunQuerySlice};
+use crate::wire::request::Answer;
+
+/// The longest wait for a permit; by then the caller has given up.
+const TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Answers a slice of a query with everything that was acknowledged before it was asked.
+///
+/// A short lookup by index runs on this thread. Other work runs on a blocking thread, one for each
+/// processor at most. It ends after the time that the request grants, or earlier when a caller on
+/// this node has gone.
+impl ServeAtLeader for RunQuerySlice {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let query = Query::parse(&self.text)
+            .map_err(|error| Refused::rejected(ErrorCode::ArgumentInvalid, error.to_string()))?;
+        // The barrier comes before the permit, so that a node's partitions wait for theirs
+        // concurrently.
+        leadership.barrier().await?;
+        let program = Program::compile(&query);
+        let (run, took) = match run_inline(leadership, &program, &self)? {
+            Some(found) => found,
+            None => run_blocking(leadership, program, self).await?,
+        };
+        metrics::query_slice(&leadership.context.hub, &run.plan, run.looked_at, took);
+        leadership.state.indexing.record_use(leadership, &run);
+        let QueryRun {
+            part,
+            next,
+            plan,
+            looked_at,
+            ..
+        } = run;
+        Ok(QueryAnswer {
+            part,
+            next,
+            plan,
+            looked_at,
+        })
+    }
+}
+
+/// Runs a query for few rows on this thread; `None` if it does not finish within the inline budget.
+fn run_inline(
+    leadership: &Leadership,
+    program: &Program,
+    request: &RunQuerySlice,
+) -> Result<Option<(QueryRun, Duration)>, Refused> {
+    if !inline::is_eligible(&request.text, program) {
+        return Ok(None);
+    }
+    let begun = InlineBudget::default().query(leadership.reader(), program, &request.slice);
+    let begun = begun.map_err(refusal)?;
+    Ok(begun.filter(|(run, _)| inline::is_whole(program, run, &request.slice)))
+}
+
+async fn run_blocking(
+    leadership: &Leadership,
+    program: Program,
+    request: RunQuerySlice,
+) -> Result<(QueryRun, Duration), Refused> {
+    let turn = tokio::time::timeout(TIMEOUT, leadership.context.node.query_permits.acquire()).await;
+    let (Ok(Ok(_turn)), true) = (turn, request.wanted.is_wanted()) else {
+        return Err(Refused::NotLeader(None));
+    };
+    let reader = leadership.reader().clone();
+    let work = Duration::from_millis(u64::from(request.work_ms));
+    let looking = blocking::run(move || {
+        let started = Instant::now();
+        let go_on = || started.elapsed() < work && request.wanted.is_wanted();
+        let run = reader.query(&program, &request.slice, &go_on);
+        (run, started.elapsed())
+    });
+    let (run, took) = looking.await.map_err(|error| {
+        tracing::error!(%error, "a query did not come to an end");
+        Refused::rejected(ErrorCode::ServerError, "the query did not come to an end")
+    })?;
+    Ok((run.map_err(refusal)?, took))
+}
+
+fn refusal(failure: QueryFailure) -> Refused {
+    match failure {
+        QueryFailure::Partition(error) => damaged(error),
+        too_large => Refused::rejected(ErrorCode::ArgumentInvalid, too_large.to_string()),
+    }
+}

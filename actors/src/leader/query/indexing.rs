@@ -1,0 +1,127 @@
+//! Builds the indexes that queries would have used.
+//!
+//! A query with an equality on a path that has no index makes the leader build one: step by step through
+//! the log, one index of a partition at a time. When there are as many as there may be, the one that was
+//! not used for longest goes, if it was not used for a while.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use roost_partition::{BuildIndex, IndexPath, IndexStep, QueryRun};
+use tokio::sync::Notify;
+
+use crate::leader::Leadership;
+use crate::node::metrics;
+
+/// Twins that one log entry takes into an index.
+const STEP: u32 = 2048;
+/// An index that was used within this time does not go for another.
+const IN_USE: Duration = Duration::from_secs(600);
+
+/// The use of a partition's indexes in one term. A new leader begins as if all had just been used.
+#[derive(Debug, Default)]
+pub(crate) struct Indexing {
+    usage: Mutex<Usage>,
+    /// Notified when there is an index to build.
+    wanted: Notify,
+}
+
+#[derive(Debug)]
+struct Usage {
+    since: Instant,
+    used: HashMap<IndexPath, Instant>,
+    building: Option<BuildIndex>,
+}
+
+impl Default for Usage {
+    fn default() -> Usage {
+        Usage {
+            since: Instant::now(),
+            used: HashMap::new(),
+            building: None,
+        }
+    }
+}
+
+impl Indexing {
+    /// Records the index that a query used, and requests one that it missed.
+    pub(crate) fn record_use(&self, leadership: &Leadership, run: &QueryRun) {
+        let most = leadership.context.limits().max_indexed_paths;
+        if run.used.is_none() && (run.unindexed.is_empty() || most == 0) {
+            return;
+        }
+        let mut usage = self.usage.lock();
+        if let Some(used) = &run.used {
+            usage.used.insert(used.clone(), Instant::now());
+        }
+        let Some(path) = run
+            .unindexed
+            .first()
+            .filter(|_| usage.building.is_none() && most > 0)
+        else {
+            return;
+        };
+        let known = match leadership.reader().indexes() {
+            Ok(known) => known,
+            Err(error) => return tracing::error!(%error, "indexes cannot be read"),
+        };
+        usage.used.retain(|path, _| known.contains(path));
+        let instead_of = usage.idle(&known);
+        if known.len() >= most as usize && instead_of.is_none() && !known.contains(path) {
+            return;
+        }
+        usage.building = Some(BuildIndex {
+            path: path.clone(),
+            most,
+            instead_of,
+            step: STEP,
+        });
+        self.wanted.notify_one();
+    }
+}
+
+impl Usage {
+    /// The index that was not used for longest, if that is long enough.
+    fn idle(&self, known: &[IndexPath]) -> Option<IndexPath> {
+        let last_use = |path: &IndexPath| *self.used.get(path).unwrap_or(&self.since);
+        known
+            .iter()
+            .min_by_key(|path| last_use(path))
+            .filter(|path| last_use(path).elapsed() >= IN_USE)
+            .cloned()
+    }
+}
+
+/// Duty: builds the indexes that queries have missed, one at a time.
+pub(crate) async fn build_indexes(leadership: Leadership) {
+    let indexing = &leadership.state.indexing;
+    loop {
+        indexing.wanted.notified().await;
+        let command = indexing.usage.lock().building.clone();
+        if let Some(command) = command {
+            build_index(&leadership, command).await;
+            indexing.usage.lock().building = None;
+        }
+    }
+}
+
+/// Proposes steps until the index is built or a proposal fails; then the next query requests it
+/// again.
+async fn build_index(leadership: &Leadership, command: BuildIndex) {
+    let partition = leadership.partition();
+    tracing::info!(%partition, path = %command.path, "building an index");
+    loop {
+        match leadership.propose(command.clone()).await {
+            Ok(IndexStep::Unfinished) => {}
+            Ok(IndexStep::Built) => {
+                metrics::index_built(&leadership.context.hub);
+                return tracing::info!(%partition, path = %command.path, "index built");
+            }
+            Ok(_) => return,
+            Err(refused) => {
+                return tracing::debug!(?refused, %partition, "an index was not built by this leader");
+            }
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Cloud-to-device messages at their leader: the requests that pass the device's actor, because they concern its pump.
+
+mod admin;
+mod feedback;
+pub(super) mod resume;
+pub(super) mod sweep;
+
+use std::time::Duration;
+
+use roost_model::queue::Fate;
+use roost_model::{ConnectionEpoch, ErrorCode, Identity};
+use roost_partition::{Hold, LockMessages, ResubmitDeadLetter, SettleMessage};
+use tokio::sync::mpsc::error::TrySendError;
+
+use super::Leadership;
+use super::activity::ActivityGuard;
+use super::admission::admit;
+use super::device::{Device, ServeAtDevice};
+use super::pump::EnqueueRequest;
+use super::pump::protocol::PumpCommand;
+use crate::node::random;
+use crate::wire::error::{Refused, damaged};
+use crate::wire::queue::{
+    ReceiveMessage, ReceivedMessage, ResubmitMessage, SendMessage, SettleReceived, SettledBy,
+};
+use crate::wire::reply::ReplyPort;
+use crate::wire::request::Answer;
+
+/// Messages pass the pump, which keeps their order.
+impl ServeAtDevice for SendMessage {
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        let (draft, work) = (self.draft, ActivityGuard::begin(&device.myself.activity));
+        let command = PumpCommand::Enqueue(EnqueueRequest { draft, reply, work });
+        let command = match &device.pump {
+            None => command,
+            Some(pump) => match pump.0.try_send(command) {
+                Ok(()) => return,
+                Err(TrySendError::Full(command)) => return refuse_as_busy(command),
+                Err(TrySendError::Closed(command)) => command,
+            },
+        };
+        if let Err(TrySendError::Full(command) | TrySendError::Closed(command)) =
+            device.start_pump().0.try_send(command)
+        {
+            refuse_as_busy(command);
+        }
+    }
+}
+
+impl ServeAtDevice for ReceiveMessage {
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        device.answer_with(reply, lock_next_message(device.leadership.clone(), self));
+    }
+}
+
+impl ServeAtDevice for SettleReceived {
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        // A pump that started while the settlement is in flight would find the lock in the tables,
+        // miss its end, and count it against the session's window until it expires.
+        if device.pump.as_ref().is_none_or(|pump| pump.0.is_closed()) {
+            device.wake_pump();
+        }
+        let (leadership, lock) = (device.leadership.clone(), self.lock);
+        let (pump, myself) = (device.pump.clone(), device.myself.clone());
+        device.spawn(async move {
+            let again = match settle_message(&leadership, self).await {
+                Ok(fate) => fate == Fate::Requeued,
+                Err(refused) => return reply.refuse(refused),
+            };
+            reply.send(());
+            let settled = PumpCommand::Settled { lock, again };
+            let is_told = match pump {
+                Some(pump) => pump.0.send(settled).await.is_ok(),
+                None => false,
+            };
+            // The next pump finds the settlement in the tables.
+            if !is_told {
+                myself.wake();
+            }
+        });
+    }
+}
+
+impl ServeAtDevice for ResubmitMessage {
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        let (leadership, myself) = (device.leadership.clone(), device.myself.clone());
+        let command = ResubmitDeadLetter {
+            identity: self.identity,
+            sequence: self.sequence,
+            limits: leadership.queue_limits(),
+        };
+        device.answer_with(reply, async move {
+            let count = leadership.propose(command).await;
+            myself.wake();
+            count.map(u64::from)
+        });
+    }
+}
+
+/// An empty queue costs no log entry.
+async fn lock_next_message(
+    leadership: Leadership,
+    request: ReceiveMessage,
+) -> Answer<ReceiveMessage> {
+    let (identity, hold) = (request.identity, request.hold);
+    admit(&leadership, &identity, &request.credential).await?;
+    leadership.barrier().await?;
+    let reader = leadership.reader();
+    if reader.queue_depth(&identity).map_err(damaged)? == 0 {
+        return Ok(None);
+    }
+    let usual = leadership.context.limits().devicebound_lock_seconds;
+    let command = LockMessages {
+        identity: identity.clone(),
+        hold: Hold {
+            receiver: ConnectionEpoch(0),
+            duration: hold.unwrap_or(Duration::from_secs(usual.into())),
+            seed: random::draw()?,
+        },
+        most: 1,
+        limits: leadership.queue_limits(),
+    };
+    let locked = leadership.propose(command).await?;
+    let Some((sequence, message)) = locked.messages.into_iter().next() else {
+        return Ok(None);
+    };
+    let content = reader
+        .message_content(&identity, sequence)
+        .map_err(damaged)?;
+    Ok(content.and_then(|content| ReceivedMessage::new(sequence, &message, content)))
+}
+
+async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Result<Fate, Refused> {
+    if let SettledBy::Credential(credential) = &request.by {
+        admit(leadership, &request.identity, credential).await?;
+    }
+    let command = SettleMessage {
+        identity: request.identity,
+        token: request.lock,
+        how: request.how,
+        limits: leadership.queue_limits(),
+    };
+    leadership.propose(command).await
+}
+
+/// More back ends send to the device at once than its pump can take on.
+fn refuse_as_busy(command: PumpCommand<EnqueueRequest>) {
+    if let PumpCommand::Enqueue(EnqueueRequest { reply, .. }) = command {
+        let reason = "too many messages for this device are under way";
+        reply.refuse(Refused::rejected(ErrorCode::ServerBusy, reason));
+    }
+}

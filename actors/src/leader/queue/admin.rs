@@ -1,0 +1,59 @@
+//! Inspecting and emptying queues and dead letters.
+
+use roost_partition::{DeleteDeadLetters, PurgeQueue};
+
+use crate::leader::{Leadership, ServeAtLeader};
+use crate::wire::error::damaged;
+use crate::wire::queue::{ListDeadLetters, ListMessages, PurgeMessages, RemoveDeadLetters};
+use crate::wire::request::Answer;
+
+/// A page of messages carries about as many bytes.
+const PAGE_BYTES: usize = 1 << 20;
+/// Messages that one entry purges.
+const PURGED_AT_ONCE: u32 = 1000;
+
+impl ServeAtLeader for ListMessages {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.registered(&self.identity)?;
+        let (reader, most) = (leadership.reader(), self.most as usize);
+        let page = reader.queue(&self.identity, self.after, most, PAGE_BYTES);
+        page.map_err(damaged)
+    }
+}
+
+impl ServeAtLeader for ListDeadLetters {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.registered(&self.identity)?;
+        let (reader, most) = (leadership.reader(), self.most as usize);
+        let page = reader.dead_letters(&self.identity, self.after, most, PAGE_BYTES);
+        page.map_err(damaged)
+    }
+}
+
+impl ServeAtLeader for RemoveDeadLetters {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self { identity, sequence } = self;
+        let command = DeleteDeadLetters { identity, sequence };
+        leadership.propose(command).await.map(u64::from)
+    }
+}
+
+impl ServeAtLeader for PurgeMessages {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let mut purged = 0;
+        loop {
+            let command = PurgeQueue {
+                identity: self.identity.clone(),
+                most: PURGED_AT_ONCE,
+                limits: leadership.queue_limits(),
+            };
+            let part = leadership.propose(command).await?;
+            purged += u64::from(part.count);
+            if !part.more {
+                return Ok(purged);
+            }
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Feedback about cloud-to-device messages, for back ends.
+
+use std::time::Duration;
+
+use roost_partition::{LockFeedback, SettleFeedback};
+
+use crate::leader::{Leadership, ServeAtLeader};
+use crate::node::random;
+use crate::wire::error::damaged;
+use crate::wire::queue::{ReceiveFeedback, SettleFeedbackBatch};
+use crate::wire::request::Answer;
+
+/// Proposes only when a batch is ready, so polling costs no log entries.
+impl ServeAtLeader for ReceiveFeedback {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let limits = leadership.context.limits();
+        let wait = Duration::from_secs(limits.feedback_batch_seconds.into());
+        let ready = leadership.reader().has_feedback(leadership.now(), wait);
+        if !ready.map_err(damaged)? {
+            return Ok(None);
+        }
+        let command = LockFeedback {
+            seed: random::draw()?,
+            duration: Duration::from_secs(limits.devicebound_lock_seconds.into()),
+            wait,
+            limits: leadership.queue_limits(),
+        };
+        let locked = leadership.propose(command).await?;
+        Ok(locked.map(|(token, batch)| (token, *batch)))
+    }
+}
+
+impl ServeAtLeader for SettleFeedbackBatch {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let command = SettleFeedback {
+            token: self.lock,
+            how: self.how,
+            limits: leadership.queue_limits(),
+        };
+        leadership.propose(command).await
+    }
+}

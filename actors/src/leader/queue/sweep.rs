@@ -1,0 +1,55 @@
+//! Gives up messages and feedback that have expired.
+
+use std::time::Duration;
+
+use roost_model::Timestamp;
+use roost_partition::{PartitionError, SweepQueues};
+
+use crate::leader::Leadership;
+use crate::wire::error::{Refused, damaged};
+
+/// Messages that one entry gives up.
+const AT_ONCE: u32 = 256;
+/// Sweeps overlap by this time, because clocks may be set back a little.
+const OVERLAP: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Duty: removes expired messages and feedback.
+pub(crate) async fn sweep_expired(leadership: Leadership) {
+    let mut swept_until = Timestamp(0);
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if let Err(refused) = sweep_once(&leadership, &mut swept_until).await {
+            tracing::debug!(?refused, "nothing was swept by this leader");
+        }
+    }
+}
+
+async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Result<(), Refused> {
+    loop {
+        let (from, now) = (*swept_until, leadership.now());
+        if !is_due(leadership, from, now).map_err(damaged)? {
+            // The watermark follows a clock that was set back, because new expiries do, too.
+            *swept_until = now.saturating_sub(OVERLAP);
+            return Ok(());
+        }
+        let command = SweepQueues {
+            from,
+            most: AT_ONCE,
+            limits: leadership.queue_limits(),
+        };
+        if !leadership.propose(command).await?.more {
+            return Ok(());
+        }
+    }
+}
+
+fn is_due(
+    leadership: &Leadership,
+    from: Timestamp,
+    now: Timestamp,
+) -> Result<bool, PartitionError> {
+    let reader = leadership.reader();
+    let ttl = leadership.queue_limits().feedback_ttl;
+    Ok(reader.has_expired(from, now)? || reader.has_expired_feedback(now, ttl)?)
+}

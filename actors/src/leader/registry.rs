@@ -1,0 +1,116 @@
+//! The registry at a partition's leader. Reads are here, changes in the children.
+
+mod bulk;
+mod identity;
+mod keys;
+
+use futures::future::join_all;
+use roost_model::{ErrorCode, IdentityRecord};
+use roost_partition::{EndedSession, Reader};
+
+use super::{Leadership, ServeAtLeader};
+use crate::node::offload;
+use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::registry::{
+    ConnectionView, IdentityView, ListDevices, ListModules, ReadConnection, ReadIdentity,
+    ReadStatistics, RegistryStatistics, SessionView,
+};
+use crate::wire::request::Answer;
+use crate::wire::session::CloseReason;
+
+impl ServeAtLeader for ReadIdentity {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let found = leadership.identity_with_session(&self.identity)?;
+        let (record, session) = found.ok_or_else(|| not_found(&self.identity))?;
+        let waiting = leadership
+            .reader()
+            .queue_depth(&self.identity)
+            .map_err(damaged)?;
+        Ok(IdentityView::new(record, session.is_some(), waiting))
+    }
+}
+
+impl ServeAtLeader for ListDevices {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let (reader, limit) = (leadership.reader().clone(), self.limit as usize);
+        let list = move || {
+            let records = reader
+                .devices(self.after.as_ref(), limit)
+                .map_err(damaged)?;
+            records
+                .into_iter()
+                .map(|record| identity_view(&reader, record))
+                .collect()
+        };
+        offload::run(limit, list).await?
+    }
+}
+
+impl ServeAtLeader for ListModules {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.registered(&self.device)?;
+        let reader = leadership.reader();
+        let records = reader.modules(&self.device.device).map_err(damaged)?;
+        records
+            .into_iter()
+            .map(|record| identity_view(reader, record))
+            .collect()
+    }
+}
+
+impl ServeAtLeader for ReadStatistics {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let counts = leadership.reader().statistics();
+        Ok(RegistryStatistics {
+            total_devices: counts.total,
+            enabled_devices: counts.enabled,
+            disabled_devices: counts.disabled,
+            connected_devices: counts.connected,
+            total_modules: counts.modules,
+        })
+    }
+}
+
+impl ServeAtLeader for ReadConnection {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let (record, session) = leadership
+            .identity_with_session(&self.identity)?
+            .ok_or_else(|| not_found(&self.identity))?;
+        Ok(ConnectionView {
+            changed_at: record.connection_state_updated_at,
+            last_activity_at: record.last_activity_at,
+            session: session.map(|session| SessionView {
+                node: session.node,
+                protocol: session.protocol,
+                auth: session.auth,
+                expires_at: session.expires_at,
+            }),
+            last_ending: record.last_ending,
+        })
+    }
+}
+
+fn identity_view(reader: &Reader, record: IdentityRecord) -> Result<IdentityView, Refused> {
+    let connected = reader.session(&record.identity).is_some();
+    let waiting = reader.queue_depth(&record.identity).map_err(damaged)?;
+    Ok(IdentityView::new(record, connected, waiting))
+}
+
+/// Closes revoked sessions, each with the code that its device is told. Returns when their edges
+/// have confirmed it or are unreachable.
+async fn close_revoked(leadership: &Leadership, ended: Vec<(EndedSession, ErrorCode)>) {
+    let closing = ended.into_iter().map(|(session, code)| {
+        let reason = CloseReason::Revoked(code);
+        leadership.close_session(session.node, session.identity, session.epoch, reason)
+    });
+    join_all(closing).await;
+}
+
+fn with_code(ended: Vec<EndedSession>, code: ErrorCode) -> Vec<(EndedSession, ErrorCode)> {
+    ended.into_iter().map(|session| (session, code)).collect()
+}

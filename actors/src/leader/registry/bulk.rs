@@ -1,0 +1,246 @@
+//! Many changes in one log entry.
+
+use std::sync::Arc;
+
+use roost_model::twin::TwinLimits;
+use roost_model::{Authentication, ErrorCode, Identity, NoNewId, Status};
+use roost_partition::{
+    Command, DeleteIdentity, Deleted, DesiredChange, ImportedTwin, Outcome, PutIdentity, PutMode,
+    RegistryLimits, TwinUpdated, UpdateTwin, Updated,
+};
+
+use super::identity::{edge_keys, new_identity};
+use super::{close_revoked, with_code};
+use crate::leader::identity_quota::remaining_quota;
+use crate::leader::proposal::Proposal;
+use crate::leader::revocation::end_modules_without_key;
+use crate::leader::twin::notify::notify_desired;
+use crate::leader::{Leadership, ServeAtLeader};
+use crate::node::offload;
+use crate::node::random::symmetric_keys;
+use crate::wire::error::{ItemFailure, Refused, damaged};
+use crate::wire::registry::{ApplyBulk, BulkOperation, IdentityDraft};
+use crate::wire::request::Answer;
+
+/// The cost of reading one twin, in the items that `offload` counts.
+const TWIN: usize = 16;
+
+/// The command of a [`BulkOperation`].
+struct BulkCommand(Command);
+
+enum BulkOutcome {
+    Created,
+    Updated(Box<Updated>),
+    TwinUpdated(Box<TwinUpdated>),
+    Deleted(Box<Deleted>),
+}
+
+impl From<BulkCommand> for Command {
+    fn from(bulk: BulkCommand) -> Command {
+        bulk.0
+    }
+}
+
+impl Proposal for BulkCommand {
+    type Outcome = BulkOutcome;
+
+    fn own_outcome(outcome: Outcome) -> Option<BulkOutcome> {
+        match outcome {
+            Outcome::Created(_) => Some(BulkOutcome::Created),
+            Outcome::Updated(it) => Some(BulkOutcome::Updated(it)),
+            Outcome::TwinUpdated(it) => Some(BulkOutcome::TwinUpdated(it)),
+            Outcome::Deleted(it) => Some(BulkOutcome::Deleted(it)),
+            _ => None,
+        }
+    }
+}
+
+/// Sessions that the operations revoke are closed before the answer.
+impl ServeAtLeader for ApplyBulk {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let operations = Arc::unwrap_or_clone(self.operations);
+        let (places, operations, mut failures) = without_refused_ids(leadership, operations)?;
+        if operations.is_empty() {
+            return Ok(failures);
+        }
+        let twins = TwinLimits::from(&leadership.context.limits());
+        let registry = if operations.iter().any(may_create) {
+            remaining_quota(leadership).await
+        } else {
+            RegistryLimits::from(&leadership.context.limits())
+        };
+        let limits = (registry, twins);
+        // A session is closed with one code when its device is disabled, and with another for new
+        // keys.
+        let disables: Vec<bool> = operations.iter().map(disables).collect();
+        let commands = operations
+            .into_iter()
+            .map(|operation| command(operation, limits))
+            .collect::<Result<Vec<_>, _>>()?;
+        let commands = without_unchanged(leadership, commands).await?;
+        let outcomes = leadership
+            .propose_many(commands.into_iter().map(BulkCommand))
+            .await?;
+        let (mut ended, mut changed) = (Vec::new(), Vec::new());
+        for (at, (outcome, disables)) in places.into_iter().zip(outcomes.into_iter().zip(disables))
+        {
+            match outcome {
+                Ok(BulkOutcome::Created) => {}
+                Ok(BulkOutcome::Updated(updated)) => {
+                    let code = if disables {
+                        ErrorCode::DeviceDisabled
+                    } else {
+                        ErrorCode::IotHubUnauthorized
+                    };
+                    ended.extend(with_code(updated.ended, code));
+                    notify_if_changed(leadership, updated.record.identity.clone(), updated.desired);
+                    changed.push(updated.record);
+                }
+                Ok(BulkOutcome::TwinUpdated(updated)) => {
+                    notify_if_changed(leadership, updated.record.identity, updated.desired);
+                }
+                Ok(BulkOutcome::Deleted(deleted)) => {
+                    ended.extend(with_code(deleted.ended, ErrorCode::DeviceNotFound));
+                }
+                Err(rejection) => failures.push((at, ItemFailure::from(rejection))),
+            }
+        }
+        close_revoked(leadership, ended).await;
+        end_modules_without_key(leadership, &changed).await?;
+        Ok(failures)
+    }
+}
+
+/// Removes the parts of imported twins that equal the stored ones.
+async fn without_unchanged(
+    leadership: &Leadership,
+    mut commands: Vec<Command>,
+) -> Result<Vec<Command>, Refused> {
+    let reader = leadership.reader().clone();
+    let done = offload::run(commands.len() * TWIN, move || {
+        reader.leave_out_unchanged(&mut commands).map(|()| commands)
+    });
+    done.await?.map_err(damaged)
+}
+
+/// Operations that may be tried, with their places, and failures of those that would create an identity with an id
+/// that no new one may have.
+type Sorted = (Vec<u32>, Vec<BulkOperation>, Vec<(u32, ItemFailure)>);
+
+fn without_refused_ids(
+    leadership: &Leadership,
+    operations: Vec<BulkOperation>,
+) -> Result<Sorted, Refused> {
+    let (mut places, mut sound, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    for (at, operation) in (0..).zip(operations) {
+        match refused_id(leadership, &operation, &sound)? {
+            Some(reason) => failures.push((
+                at,
+                ItemFailure {
+                    code: ErrorCode::ArgumentInvalid.number(),
+                    reason: reason.to_string(),
+                },
+            )),
+            None => {
+                places.push(at);
+                sound.push(operation);
+            }
+        }
+    }
+    Ok((places, sound, failures))
+}
+
+fn refused_id(
+    leadership: &Leadership,
+    operation: &BulkOperation,
+    earlier: &[BulkOperation],
+) -> Result<Option<NoNewId>, Refused> {
+    let identity = operation.identity();
+    if !may_create(operation) || identity.check_new().is_ok() {
+        return Ok(None);
+    }
+    let deletes = |one: &BulkOperation| matches!(one, BulkOperation::Delete { identity: gone, .. } if gone == identity);
+    if earlier.iter().any(deletes) {
+        return Ok(identity.check_new().err());
+    }
+    let refused = leadership.reader().refuses_new_id(identity);
+    refused.map_err(damaged)
+}
+
+/// Tells a device of its new desired properties, if there are any.
+fn notify_if_changed(leadership: &Leadership, identity: Identity, change: Option<DesiredChange>) {
+    if let Some(change) = change {
+        notify_desired(leadership, identity, change);
+    }
+}
+
+fn disables(operation: &BulkOperation) -> bool {
+    matches!(operation, BulkOperation::Put { draft, .. } if draft.status == Status::Disabled)
+}
+
+fn may_create(operation: &BulkOperation) -> bool {
+    matches!(operation, BulkOperation::Put { mode, .. } if *mode != PutMode::Update)
+}
+
+/// Draws the keys that the operation may need.
+fn command(
+    operation: BulkOperation,
+    limits: (RegistryLimits, TwinLimits),
+) -> Result<Command, Refused> {
+    Ok(match operation {
+        BulkOperation::Put {
+            draft,
+            mode,
+            precondition,
+            twin,
+        } => PutIdentity {
+            replace_authentication: draft.authentication.is_some(),
+            draft: draft_of(*draft, mode)?,
+            mode,
+            precondition,
+            twin: twin.map(|twin| ImportedTwin {
+                precondition: twin.precondition,
+                update: twin.update,
+                limits: limits.1,
+            }),
+            limits: limits.0,
+        }
+        .into(),
+        BulkOperation::UpdateTwin {
+            identity,
+            precondition,
+            tags,
+            desired,
+        } => UpdateTwin {
+            identity,
+            precondition,
+            replace: false,
+            tags,
+            desired,
+            limits: limits.1,
+        }
+        .into(),
+        BulkOperation::Delete {
+            identity,
+            precondition,
+        } => DeleteIdentity {
+            identity,
+            precondition,
+        }
+        .into(),
+    })
+}
+
+fn draft_of(
+    mut draft: IdentityDraft,
+    mode: PutMode,
+) -> Result<roost_partition::NewIdentity, Refused> {
+    let authentication = match draft.authentication.take() {
+        Some(authentication) => authentication,
+        // Ignored: the identity keeps its authentication.
+        None if mode == PutMode::Update => Authentication::None,
+        None => Authentication::Sas(symmetric_keys()?),
+    };
+    let edge = edge_keys(&draft)?;
+    Ok(new_identity(draft, authentication, edge))
+}

@@ -1,0 +1,153 @@
+//! Registry operations on one identity.
+
+use roost_model::{Authentication, ErrorCode, Identity, Precondition, Status};
+use roost_partition::{CreateIdentity, DeleteIdentity, EdgeKeys, NewIdentity, UpdateIdentity};
+
+use super::{close_revoked, identity_view, with_code};
+use crate::leader::Leadership;
+use crate::leader::device::{Device, ServeAtDevice};
+use crate::leader::identity_quota::remaining_quota;
+use crate::leader::revocation::end_modules_without_key;
+use crate::node::random::symmetric_keys;
+use crate::wire::error::{Refused, damaged};
+use crate::wire::registry::{
+    ChangeIdentity, IdentityDraft, IdentityView, RegisterIdentity, RemoveIdentity,
+};
+use crate::wire::reply::ReplyPort;
+
+impl ServeAtDevice for RegisterIdentity {
+    fn identity(&self) -> &Identity {
+        &self.draft.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        device.answer_with(
+            reply,
+            create_identity(device.leadership.clone(), self.draft),
+        );
+    }
+}
+
+impl ServeAtDevice for ChangeIdentity {
+    fn identity(&self) -> &Identity {
+        &self.draft.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        let task = update_identity(device.leadership.clone(), self.draft, self.precondition);
+        device.answer_with(reply, task);
+    }
+}
+
+impl ServeAtDevice for RemoveIdentity {
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        let task = delete_identity(device.leadership.clone(), self.identity, self.precondition);
+        device.answer_with(reply, task);
+    }
+}
+
+/// Registers an identity; keys are drawn here, before proposing, if none were given.
+async fn create_identity(
+    leadership: Leadership,
+    draft: IdentityDraft,
+) -> Result<IdentityView, Refused> {
+    let reader = leadership.reader();
+    if let Some(reason) = reader.refuses_new_id(&draft.identity).map_err(damaged)? {
+        return Err(Refused::rejected(
+            ErrorCode::ArgumentInvalid,
+            reason.to_string(),
+        ));
+    }
+    let authentication = match draft.authentication.clone() {
+        Some(authentication) => authentication,
+        None => Authentication::Sas(symmetric_keys()?),
+    };
+    let edge = edge_keys(&draft)?;
+    let command = CreateIdentity {
+        draft: new_identity(draft, authentication, edge),
+        limits: remaining_quota(&leadership).await,
+    };
+    let record = leadership.propose(command).await?;
+    Ok(IdentityView::new(*record, false, 0))
+}
+
+/// Updates an identity. When the answer comes, sessions that the update ends are cut.
+async fn update_identity(
+    leadership: Leadership,
+    draft: IdentityDraft,
+    precondition: Precondition,
+) -> Result<IdentityView, Refused> {
+    let edge = edge_keys(&draft)?;
+    let disabled = draft.status == Status::Disabled;
+    let command = UpdateIdentity {
+        identity: draft.identity,
+        precondition,
+        status: draft.status,
+        status_reason: draft.status_reason,
+        authentication: draft.authentication,
+        edge,
+        device_scope: draft.device_scope,
+        parent_scopes: draft.parent_scopes,
+        managed_by: draft.managed_by,
+    };
+    let updated = leadership.propose(command).await?;
+    let code = if disabled {
+        ErrorCode::DeviceDisabled
+    } else {
+        ErrorCode::IotHubUnauthorized
+    };
+    close_revoked(&leadership, with_code(updated.ended, code)).await;
+    end_modules_without_key(&leadership, std::slice::from_ref(&updated.record)).await?;
+    identity_view(leadership.reader(), updated.record)
+}
+
+/// Deletes an identity, a device's modules with it. When the answer comes, their sessions are cut.
+async fn delete_identity(
+    leadership: Leadership,
+    identity: Identity,
+    precondition: Precondition,
+) -> Result<(), Refused> {
+    let command = DeleteIdentity {
+        identity,
+        precondition,
+    };
+    let deleted = leadership.propose(command).await?;
+    close_revoked(
+        &leadership,
+        with_code(deleted.ended, ErrorCode::DeviceNotFound),
+    )
+    .await;
+    Ok(())
+}
+
+/// Keys for the modules that an Edge device has.
+pub(crate) fn edge_keys(draft: &IdentityDraft) -> Result<Option<Box<EdgeKeys>>, Refused> {
+    if !draft.iot_edge {
+        return Ok(None);
+    }
+    Ok(Some(Box::new(EdgeKeys {
+        agent: symmetric_keys()?,
+        hub: symmetric_keys()?,
+    })))
+}
+
+pub(crate) fn new_identity(
+    draft: IdentityDraft,
+    authentication: Authentication,
+    edge: Option<Box<EdgeKeys>>,
+) -> NewIdentity {
+    NewIdentity {
+        identity: draft.identity,
+        status: draft.status,
+        status_reason: draft.status_reason,
+        authentication,
+        edge,
+        device_scope: draft.device_scope,
+        parent_scopes: draft.parent_scopes,
+        managed_by: draft.managed_by,
+    }
+}

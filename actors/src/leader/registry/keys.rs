@@ -1,0 +1,52 @@
+//! New keys for identities.
+
+use roost_model::{Authentication, ErrorCode};
+use roost_partition::RegenerateKeys;
+
+use super::{close_revoked, with_code};
+use crate::leader::revocation::end_modules_without_key;
+use crate::leader::{Leadership, ServeAtLeader};
+use crate::node::random::symmetric_keys;
+use crate::wire::error::{ItemFailure, Refused};
+use crate::wire::registry::ReplaceKeys;
+use crate::wire::request::Answer;
+
+/// Sessions that rely on a replaced key are closed before the answer.
+impl ServeAtLeader for ReplaceKeys {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self { identities, which } = self;
+        if identities.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut commands = Vec::with_capacity(identities.len());
+        for identity in identities {
+            let fresh = symmetric_keys()?;
+            let command = RegenerateKeys {
+                identity,
+                which,
+                fresh,
+            };
+            commands.push(command);
+        }
+        let outcomes = leadership.propose_many(commands).await?;
+        let mut ended = Vec::new();
+        let mut changed = Vec::new();
+        let mut answers = Vec::with_capacity(outcomes.len());
+        for outcome in outcomes {
+            answers.push(match outcome {
+                Ok(updated) => {
+                    ended.extend(with_code(updated.ended, ErrorCode::IotHubUnauthorized));
+                    let Authentication::Sas(keys) = updated.record.authentication.clone() else {
+                        return Err(Refused::Unknown);
+                    };
+                    changed.push(updated.record);
+                    Ok(keys)
+                }
+                Err(rejection) => Err(ItemFailure::from(rejection)),
+            });
+        }
+        close_revoked(leadership, ended).await;
+        end_modules_without_key(leadership, &changed).await?;
+        Ok(answers)
+    }
+}

@@ -1,0 +1,70 @@
+//! Telling a device that its desired properties have changed.
+
+use std::time::Duration;
+
+use roost_model::twin::DesiredNotice;
+use roost_model::{Channel, ErrorCode, Identity};
+use roost_partition::{DesiredChange, SessionState};
+
+use crate::ask;
+use crate::leader::Leadership;
+use crate::wire::encoding::InnerTag;
+use crate::wire::error::Refused;
+use crate::wire::session::EdgeAnswer;
+use crate::wire::twin::DeliverDesired;
+
+/// Attempts to deliver a change: the edge may not know the session yet, or be unreachable for a
+/// moment. After a longer outage it has lost its link, and catches up by itself.
+const TRIES: u32 = 8;
+const RETRY: Duration = Duration::from_millis(60);
+
+/// Hands a change to the edge of the identity's session, if that is subscribed. Does not wait for it.
+pub(crate) fn notify_desired(leadership: &Leadership, identity: Identity, change: DesiredChange) {
+    let session = leadership.reader().session(&identity);
+    let wanted = |session: &SessionState| session.channels.contains(Channel::DesiredProperties);
+    if let Some(session) = session.filter(wanted) {
+        let task = deliver_desired(leadership.clone(), identity, session, change);
+        leadership.context.runtime.spawn(task);
+    }
+}
+
+/// Sends one change. The edge orders changes by version and detects gaps.
+async fn deliver_desired(
+    leadership: Leadership,
+    identity: Identity,
+    session: SessionState,
+    change: DesiredChange,
+) {
+    let notice = DesiredNotice {
+        patch: change.patch.view(),
+        version: change.version,
+    };
+    let Ok(patch) = encode_notice(&notice) else {
+        return;
+    };
+    for attempt in 0..TRIES {
+        tokio::time::sleep(RETRY * attempt).await;
+        let request = DeliverDesired {
+            identity: identity.clone(),
+            epoch: session.epoch,
+            tag: InnerTag,
+            version: change.version,
+            patch: patch.clone(),
+        };
+        let context = &leadership.context;
+        match ask::node(context, session.node, request, ask::NODE_DEADLINE).await {
+            Ok(EdgeAnswer::Accepted | EdgeAnswer::Full) => return,
+            Ok(EdgeAnswer::NoSession) | Err(_) => {}
+        }
+        let current = leadership.reader().session(&identity);
+        if current.is_none_or(|current| current.epoch != session.epoch) {
+            return;
+        }
+    }
+    tracing::info!(%identity, node = %session.node, "an edge was not told of desired properties");
+}
+
+pub(crate) fn encode_notice(notice: &DesiredNotice<'_>) -> Result<Vec<u8>, Refused> {
+    serde_json::to_vec(notice)
+        .map_err(|error| Refused::rejected(ErrorCode::ServerError, error.to_string()))
+}

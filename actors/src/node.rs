@@ -1,0 +1,259 @@
+//! The state that a node keeps for one hub, whatever it leads, and the requests that it answers from that state.
+
+pub mod auth;
+pub(crate) mod drain;
+pub(crate) mod events;
+pub(crate) mod export;
+pub(crate) mod identity_quota;
+pub(crate) mod link;
+pub(crate) mod method;
+pub(crate) mod metrics;
+pub(crate) mod offload;
+pub(crate) mod query;
+pub(crate) mod random;
+pub(crate) mod readers;
+pub(crate) mod revocation;
+pub(crate) mod session;
+pub(crate) mod settings;
+pub(crate) mod timings;
+pub(crate) mod trouble;
+pub(crate) mod twin;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use dashmap::DashMap;
+use roost_cluster::{Cluster, Hub, MetaState, PartitionHandle, Role};
+use roost_model::{ConnectionEpoch, Identity, Limits, NodeId, PartitionId, partition_of};
+use tokio::sync::{Semaphore, watch};
+
+use crate::wire::Call;
+use crate::wire::error::HubError;
+use crate::wire::queue::ReceivedMessage;
+use crate::wire::reply::ReplyPort;
+use crate::wire::request::{AtNode, Request};
+use drain::DrainPacer;
+use identity_quota::IdentityCounts;
+use link::LinkHandle;
+use method::{Invocations, MethodRequest};
+use metrics::Population;
+use query::IndexUseReports;
+use readers::ReaderTable;
+use session::EdgeSession;
+use session::table::Sessions;
+use settings::{Settings, TrustCache};
+use timings::Timings;
+use trouble::Troubles;
+
+/// Shared by the actors, the links and the clients of one hub on one node.
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) cluster: Cluster,
+    pub(crate) hub: Hub,
+    pub(crate) node: Arc<NodeResources>,
+    pub(crate) device_actors: Population,
+    pub(crate) pumps: Population,
+    /// The runtime for all tasks; callers may be on an edge's threads.
+    pub(crate) runtime: tokio::runtime::Handle,
+    pub(crate) meta: watch::Receiver<Arc<MetaState>>,
+    pub(crate) timings: Timings,
+    pub(crate) dispatcher: Arc<dyn Dispatch>,
+    pub(crate) sessions: Sessions,
+
+    pub(crate) trust: TrustCache,
+    pub(crate) links: DashMap<PartitionId, LinkHandle>,
+    pub(crate) invocations: Invocations,
+    /// Readers of the event stream whose links this node holds.
+    pub(crate) readers: ReaderTable,
+    /// The partition that is asked first for feedback, so that none is always last.
+    pub(crate) feedback_turn: AtomicU16,
+
+    pub(crate) index_reports: IndexUseReports,
+    pub(crate) identity_counts: IdentityCounts,
+    pub(crate) troubles: Troubles,
+}
+
+/// The resources that all hubs of a node share.
+#[derive(Debug)]
+pub(crate) struct NodeResources {
+    /// One permit for each query that may run at once.
+    pub(crate) query_permits: Semaphore,
+    pub(crate) drain: DrainPacer,
+    /// Sessions of all hubs, counted once a second.
+    pub(crate) sessions: AtomicUsize,
+}
+
+impl Default for NodeResources {
+    fn default() -> NodeResources {
+        // Two at least, so that a long query leaves room for another.
+        let processors = std::thread::available_parallelism().map_or(2, |count| count.get().max(2));
+        NodeResources {
+            query_permits: Semaphore::new(processors),
+            drain: DrainPacer::default(),
+            sessions: AtomicUsize::new(0),
+        }
+    }
+}
+
+/// Something for a device.
+#[derive(Debug)]
+pub enum Delivery {
+    /// A direct method: the device is to do it and to answer.
+    Method(MethodRequest),
+    /// A cloud-to-device message: the device is to have it, and to settle it.
+    Message(Box<ReceivedMessage>),
+    /// The desired properties have changed.
+    Desired {
+        /// Their `$version` since.
+        version: u64,
+        /// JSON with `$version`: the changed properties, or all of them.
+        patch: Bytes,
+    },
+}
+
+/// Hands a call to the part of this node that serves it, so that the asking side imports no server.
+pub(crate) trait Dispatch: std::fmt::Debug + Send + Sync {
+    fn dispatch(&self, context: &Arc<Context>, call: Call);
+}
+
+/// Serves a request that any node answers.
+pub(crate) trait ServeAtNode: Request<Server = AtNode, Address = ()> {
+    /// Runs on the task that received the request, in the order of arrival, and must not block.
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>);
+}
+
+/// Registers the names, units and meanings of this layer's metrics, for the endpoint's HELP lines.
+pub fn describe() {
+    metrics::describe_metrics();
+    method::describe_metrics();
+}
+
+impl Context {
+    pub(crate) fn new(
+        hub: Hub,
+        timings: Timings,
+        node: Arc<NodeResources>,
+        dispatcher: Arc<dyn Dispatch>,
+    ) -> Context {
+        let cluster = hub.cluster().clone();
+        // Numbers of an earlier start of this node must not be mistaken for this one's.
+        let first_number = cluster.incarnation().get() << 40;
+        Context {
+            meta: cluster.meta(),
+            runtime: tokio::runtime::Handle::current(),
+            cluster,
+            hub,
+            node,
+            timings,
+            dispatcher,
+            device_actors: Population::default(),
+            pumps: Population::default(),
+            sessions: Sessions::default(),
+            trust: TrustCache::default(),
+            links: DashMap::new(),
+            invocations: Invocations::new(first_number),
+            readers: ReaderTable::new(first_number),
+            feedback_turn: AtomicU16::new(0),
+            index_reports: IndexUseReports::default(),
+            identity_counts: IdentityCounts::default(),
+            troubles: Troubles::default(),
+        }
+    }
+
+    /// All nodes of the cluster, this one included.
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+        self.meta.borrow().nodes.keys().copied().collect()
+    }
+
+    /// Whether a node is this one, or has a link to it.
+    pub(crate) fn reaches(&self, node: NodeId) -> bool {
+        node == self.cluster.me() || self.cluster.network().is_up(node)
+    }
+
+    /// This node's replica of a partition with its term, if it leads.
+    pub(crate) fn led_replica(&self, partition: PartitionId) -> Option<(PartitionHandle, u64)> {
+        let replica = self.hub.partition(partition)?;
+        let Role::Leader { term } = *replica.role().borrow() else {
+            return None;
+        };
+        Some((replica, term))
+    }
+
+    /// One of this node's sessions, unless it is over.
+    pub(crate) fn session(
+        &self,
+        identity: &Identity,
+        epoch: ConnectionEpoch,
+    ) -> Option<Arc<EdgeSession>> {
+        self.sessions
+            .get(self.partition_of(identity)?, identity, epoch)
+    }
+
+    pub(crate) fn settings(&self) -> Option<Settings> {
+        Settings::of(Arc::clone(&self.meta.borrow()), self.hub.id())
+    }
+
+    /// Runs a long-lived task on the node's runtime, until the hub is deleted at the latest.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let _entered = self.runtime.enter();
+        self.hub.spawn(task);
+    }
+
+    /// The error for a hub that the meta state does not have: not yet, or no longer.
+    pub(crate) fn absent(&self) -> HubError {
+        if !self.hub.is_deleted() {
+            HubError::unavailable("the hub is starting")
+        } else {
+            HubError::deleted()
+        }
+    }
+
+    /// Fails with 401001 once the hub is deleted, which ends every retry loop.
+    pub(crate) fn check_not_deleted(&self) -> Result<(), HubError> {
+        if self.hub.is_deleted() {
+            return Err(HubError::deleted());
+        }
+        Ok(())
+    }
+
+    /// The partition that an identity lives in.
+    pub(crate) fn home(&self, identity: &Identity) -> Result<PartitionId, HubError> {
+        self.partition_of(identity).ok_or_else(|| self.absent())
+    }
+
+    /// The hub's current limits. Nothing is served before there is a hub.
+    pub(crate) fn limits(&self) -> Limits {
+        let meta = self.meta.borrow();
+        let hub = meta.units.get(&self.hub.id());
+        hub.map_or_else(Limits::default, |hub| {
+            hub.settings.configuration.limits.clone()
+        })
+    }
+
+    pub(crate) fn next_feedback_turn(&self) -> u16 {
+        self.feedback_turn.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Whether clients may call the hub by this name.
+    pub(crate) fn is_hub(&self, host: &str) -> bool {
+        let meta = self.meta.borrow();
+        let settings = meta.units.get(&self.hub.id()).map(|unit| &unit.settings);
+        settings.is_some_and(|settings| settings.hosts().any(|name| name.matches(host)))
+    }
+
+    /// The number of partitions; zero before the cluster is formed.
+    pub(crate) fn partition_count(&self) -> u16 {
+        self.meta
+            .borrow()
+            .units
+            .get(&self.hub.id())
+            .map_or(0, |unit| unit.placement.len() as u16)
+    }
+
+    /// Where an identity lives; none before the cluster is formed.
+    pub(crate) fn partition_of(&self, identity: &Identity) -> Option<PartitionId> {
+        let count = self.partition_count();
+        (count > 0).then(|| partition_of(&identity.device, count))
+    }
+}

@@ -1,0 +1,275 @@
+//! Authentication and authorization: shared access signatures and certificates against identities,
+//! policies and authorities.
+//!
+//! Everything is denied unless a rule here allows it. The checks are pure; the caller brings the
+//! identity, the hub's settings and the time.
+
+pub(crate) mod stranger;
+
+use std::time::Duration;
+
+use humantime_serde::re::humantime::format_duration;
+use roost_cluster::HubSettings;
+use roost_model::{
+    AuthKind, AuthMethod, AuthScope, Authentication, CertificateChain, CertificateError, Grant,
+    Identity, IdentityRecord, KeyFingerprint, Permissions, SasError, SasToken, SharedAccessPolicy,
+    SymmetricKey, SymmetricKeys, Timestamp, TrustStore,
+};
+
+use crate::wire::credential::Credential;
+
+/// Why a token was not accepted. Says nothing that helps to forge one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AuthError {
+    /// Neither token nor certificate came with the request.
+    #[error("neither a shared access signature nor a client certificate was given")]
+    Missing,
+    /// The token cannot be parsed.
+    #[error("the shared access signature is malformed: {0}")]
+    Malformed(#[from] SasError),
+    /// The token has expired.
+    #[error("the token expired at {0}")]
+    Expired(Timestamp),
+    /// The token is for another resource.
+    #[error("the token's resource does not cover the request")]
+    OtherResource,
+    /// The token names a policy that the hub does not have.
+    #[error("there is no shared access policy named {0}")]
+    UnknownPolicy(String),
+    /// No key of the identity or policy made it.
+    #[error("the token's signature is wrong")]
+    WrongSignature,
+    /// The policy's permissions do not reach this far.
+    #[error("the policy {policy} lacks the permission {needed}")]
+    NotPermitted { policy: String, needed: Permissions },
+    /// The identity authenticates with a certificate, not with a token.
+    #[error("the identity does not authenticate with a shared access signature")]
+    OtherAuthentication,
+    /// The identity authenticates with a token, or not at all.
+    #[error("the identity does not authenticate with a certificate")]
+    NoCertificates,
+    /// The certificate is not the one asked for, or not trusted.
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+}
+
+// === impl AuthError ===
+
+impl AuthError {
+    /// The reason as a sentence. A device whose clock is behind makes tokens that have expired already: it is told by
+    /// how much.
+    pub(crate) fn explain(&self, now: Timestamp) -> String {
+        match self {
+            AuthError::Expired(at) => {
+                let since = Duration::from_secs(now.since(*at).as_secs());
+                format!(
+                    "{self}, {} ago by the hub's clock: the device's clock is behind, or the token is an old one",
+                    format_duration(since)
+                )
+            }
+            error => error.to_string(),
+        }
+    }
+}
+
+/// The result of a device's authentication.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Proof {
+    pub(crate) method: AuthMethod,
+    /// The key, policy or authority that the session relies on.
+    pub(crate) grant: Grant,
+    /// The key that signed, if it is the identity's own or, for a module, its device's.
+    pub(crate) key: Option<KeyFingerprint>,
+    /// When the token or a certificate of its path runs out.
+    pub(crate) expires_at: Timestamp,
+}
+
+/// Checks a service-side token: a policy's, for `resource`, with `needed` among its permissions. Gives the
+/// policy and which of its keys made the token.
+///
+/// # Errors
+/// [`AuthError`], telling the first rule that says no.
+pub fn verify_policy<'a>(
+    settings: &'a HubSettings,
+    token: &str,
+    resource: &[&str],
+    needed: Permissions,
+    now: Timestamp,
+) -> Result<(&'a SharedAccessPolicy, KeyFingerprint), AuthError> {
+    let token = parse(token, now)?;
+    covers(settings, &token, resource)?;
+    let (policy, key) = signed_by_policy(settings, &token)?;
+    permitted(policy, needed)?;
+    Ok((policy, key.fingerprint()))
+}
+
+/// Checks a device's credential: a token of its own, or of a policy with the permission to stand for
+/// devices, or a certificate of the kind that its record asks for.
+///
+/// A module's token may be signed with a key of its device, which manages it: `device_keys`, none where only the
+/// module's own count.
+pub(crate) fn verify_device(
+    settings: &HubSettings,
+    trust: &TrustStore,
+    record: &IdentityRecord,
+    device_keys: Option<&SymmetricKeys>,
+    credential: &Credential,
+    now: Timestamp,
+) -> Result<Proof, AuthError> {
+    match credential {
+        Credential::Sas(token) => verify_token(settings, record, device_keys, token, now),
+        Credential::Certificate(chain) => verify_certificate(trust, record, chain, now),
+        Credential::None => Err(AuthError::Missing),
+    }
+}
+
+fn verify_token(
+    settings: &HubSettings,
+    record: &IdentityRecord,
+    device_keys: Option<&SymmetricKeys>,
+    token: &str,
+    now: Timestamp,
+) -> Result<Proof, AuthError> {
+    let token = parse(token, now)?;
+    let expires_at = token.expires_at();
+    let resource = record.identity.resource();
+    if token.policy().is_some() {
+        covers(settings, &token, &resource)?;
+        let (policy, key) = signed_by_policy(settings, &token)?;
+        permitted(policy, Permissions::DEVICE_CONNECT)?;
+        return Ok(Proof {
+            method: AuthMethod::new(AuthScope::Hub, AuthKind::Sas),
+            grant: Grant::Policy {
+                name: policy.name.clone(),
+                key: key.fingerprint(),
+            },
+            key: None,
+            expires_at,
+        });
+    }
+    let Authentication::Sas(keys) = &record.authentication else {
+        return Err(AuthError::OtherAuthentication);
+    };
+    covers_in_any_case(settings, &token, &resource)?;
+    let own = signed_by_one_of(&token, keys.both()).map(|key| (own_scope(&record.identity), key));
+    let (scope, key) = own.or_else(|wrong| {
+        let device = device_keys.ok_or(wrong)?;
+        signed_by_one_of(&token, device.both()).map(|key| (AuthScope::Device, key))
+    })?;
+    Ok(Proof {
+        method: AuthMethod::new(scope, AuthKind::Sas),
+        grant: Grant::Own,
+        key: Some(key.fingerprint()),
+        expires_at,
+    })
+}
+
+fn verify_certificate(
+    trust: &TrustStore,
+    record: &IdentityRecord,
+    chain: &CertificateChain,
+    now: Timestamp,
+) -> Result<Proof, AuthError> {
+    let (grant, expires_at) = match &record.authentication {
+        Authentication::SelfSigned(thumbprints) => {
+            let facts = thumbprints.check(chain.leaf(), now)?;
+            // The last second belongs to it.
+            let expires_at = facts.not_after.saturating_add(Duration::from_secs(1));
+            (Grant::Own, expires_at)
+        }
+        Authentication::CertificateAuthority => {
+            let trusted = trust.verify(chain, &record.identity.to_string(), now)?;
+            (Grant::Authority(trusted.grant), trusted.expires_at)
+        }
+        Authentication::Sas(_) | Authentication::None => return Err(AuthError::NoCertificates),
+    };
+    Ok(Proof {
+        method: AuthMethod::new(own_scope(&record.identity), AuthKind::X509),
+        grant,
+        key: None,
+        expires_at,
+    })
+}
+
+fn own_scope(identity: &Identity) -> AuthScope {
+    if identity.is_module() {
+        AuthScope::Module
+    } else {
+        AuthScope::Device
+    }
+}
+
+fn parse(token: &str, now: Timestamp) -> Result<SasToken, AuthError> {
+    if token.is_empty() {
+        return Err(AuthError::Missing);
+    }
+    let token = SasToken::parse(token)?;
+    if token.is_expired(now) {
+        return Err(AuthError::Expired(token.expires_at()));
+    }
+    Ok(token)
+}
+
+fn covers(settings: &HubSettings, token: &SasToken, resource: &[&str]) -> Result<(), AuthError> {
+    if settings.hosts().any(|host| token.covers(host, resource)) {
+        Ok(())
+    } else {
+        Err(AuthError::OtherResource)
+    }
+}
+
+/// As [`covers`], also when the token names its resource in lower case, which IoT Hub's documentation asks for and
+/// the identity service of IoT Edge does. Only for what an identity's own key signed: that key, not the spelling,
+/// tells `Dev1` from `dev1`.
+fn covers_in_any_case(
+    settings: &HubSettings,
+    token: &SasToken,
+    resource: &[&str],
+) -> Result<(), AuthError> {
+    let lower: Vec<String> = resource
+        .iter()
+        .map(|part| part.to_ascii_lowercase())
+        .collect();
+    let lower: Vec<&str> = lower.iter().map(String::as_str).collect();
+    covers(settings, token, resource).or_else(|_| covers(settings, token, &lower))
+}
+
+fn signed_by_policy<'a>(
+    settings: &'a HubSettings,
+    token: &SasToken,
+) -> Result<(&'a SharedAccessPolicy, &'a SymmetricKey), AuthError> {
+    let name = token.policy().ok_or(AuthError::WrongSignature)?;
+    let policy = settings
+        .policies
+        .get(name)
+        .ok_or_else(|| AuthError::UnknownPolicy(name.chars().take(64).collect()))?;
+    let key = signed_by_one_of(token, policy.keys())?;
+    Ok((policy, key))
+}
+
+/// The key that made the token.
+fn signed_by_one_of<'a>(
+    token: &SasToken,
+    keys: [&'a SymmetricKey; 2],
+) -> Result<&'a SymmetricKey, AuthError> {
+    // Both are tried, so that the time taken does not tell which one matched.
+    match keys.map(|key| token.verify(key)) {
+        [true, _] => Ok(keys[0]),
+        [false, true] => Ok(keys[1]),
+        [false, false] => Err(AuthError::WrongSignature),
+    }
+}
+
+fn permitted(policy: &SharedAccessPolicy, needed: Permissions) -> Result<(), AuthError> {
+    if policy.permissions.contains(needed) {
+        Ok(())
+    } else {
+        Err(AuthError::NotPermitted {
+            policy: policy.name.clone(),
+            needed,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

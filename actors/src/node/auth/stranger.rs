@@ -1,0 +1,98 @@
+//! Uniform refusals, so that clients cannot probe for ids.
+//!
+//! Ids are often serial numbers, and easy to guess. Only a client with a genuine credential (the
+//! identity's own, or that of a policy with DeviceConnect) learns whether an identity exists, is
+//! disabled, or how it authenticates. All others get an answer that follows from the credential and
+//! the hub's settings alone.
+
+use roost_cluster::HubSettings;
+use roost_model::{Identity, Permissions, Timestamp};
+
+use super::{AuthError, covers, covers_in_any_case, parse, permitted, signed_by_policy};
+use crate::node::Context;
+use crate::wire::credential::Credential;
+use crate::wire::error::HubError;
+
+/// The verdict on a credential without the identity's record.
+#[derive(Debug, PartialEq, Eq)]
+enum CredentialCheck {
+    /// A policy's token that is valid for any identity.
+    Genuine,
+    /// The credential is valid for no identity.
+    Wrong(AuthError),
+    /// The identity's record decides.
+    Open,
+}
+
+/// The refusal that replaces `error` for this credential; `None` if `error` reveals nothing.
+pub(super) fn uniform_refusal(
+    settings: &HubSettings,
+    identity: &Identity,
+    credential: &Credential,
+    error: &HubError,
+    now: Timestamp,
+) -> Option<HubError> {
+    use roost_model::ErrorCode::{DeviceNotFound, IotHubUnauthorized, ModuleNotFound};
+    // A disabled identity's leader has seen a genuine credential before it says so.
+    if !matches!(
+        error.code(),
+        IotHubUnauthorized | DeviceNotFound | ModuleNotFound
+    ) {
+        return None;
+    }
+    let reason = match check_without_record(settings, identity, credential, now) {
+        CredentialCheck::Genuine => return None,
+        CredentialCheck::Wrong(wrong) => wrong.explain(now),
+        CredentialCheck::Open => {
+            format!("no enabled identity named {identity} has this credential")
+        }
+    };
+    let answer = HubError::new(IotHubUnauthorized, reason);
+    (answer != *error).then_some(answer)
+}
+
+fn check_without_record(
+    settings: &HubSettings,
+    identity: &Identity,
+    credential: &Credential,
+    now: Timestamp,
+) -> CredentialCheck {
+    let token = match credential {
+        Credential::Sas(token) => token,
+        Credential::Certificate(_) => return CredentialCheck::Open,
+        Credential::None => return CredentialCheck::Wrong(AuthError::Missing),
+    };
+    let resource = identity.resource();
+    let checked = parse(token, now).and_then(|token| {
+        if token.policy().is_none() {
+            covers_in_any_case(settings, &token, &resource)?;
+            return Ok(CredentialCheck::Open);
+        }
+        covers(settings, &token, &resource)?;
+        let (policy, _) = signed_by_policy(settings, &token)?;
+        permitted(policy, Permissions::DEVICE_CONNECT)?;
+        Ok(CredentialCheck::Genuine)
+    });
+    checked.unwrap_or_else(CredentialCheck::Wrong)
+}
+
+/// Replaces an error that would reveal something about the identity, and logs the original.
+pub(crate) fn conceal_identity(
+    context: &Context,
+    identity: &Identity,
+    credential: &Credential,
+    error: HubError,
+) -> HubError {
+    let now = context.cluster.clock().now();
+    let settings = context.settings();
+    let veiled =
+        settings.and_then(|settings| uniform_refusal(&settings, identity, credential, &error, now));
+    match veiled {
+        Some(answer) => {
+            let code = error.code().number();
+            tracing::info!(%identity, code, "credential refused: {error}");
+            answer
+        }
+        None => error,
+    }
+}

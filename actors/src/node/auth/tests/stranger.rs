@@ -1,0 +1,69 @@
+//! What clients are told whose credential was refused.
+
+use roost_model::{CertificateChain, ErrorCode};
+
+use super::super::stranger::uniform_refusal;
+use super::*;
+use crate::wire::error::HubError;
+
+/// What the leader says of an identity that is there, one that is not, and one of another kind.
+fn refusals() -> [HubError; 3] {
+    [
+        HubError::new(
+            ErrorCode::IotHubUnauthorized,
+            "the token's signature is wrong",
+        ),
+        HubError::new(ErrorCode::DeviceNotFound, "dev1 is not registered"),
+        HubError::new(
+            ErrorCode::IotHubUnauthorized,
+            AuthError::OtherAuthentication.to_string(),
+        ),
+    ]
+}
+
+/// What is told for each of them.
+fn told(credential: &Credential) -> [HubError; 3] {
+    let identity = "dev1".parse().unwrap();
+    refusals().map(|error| {
+        let answer = uniform_refusal(&settings(), &identity, credential, &error, NOW);
+        answer.unwrap_or(error)
+    })
+}
+
+#[test]
+fn a_client_without_a_genuine_credential_hears_the_same_whether_a_device_exists_or_not() {
+    let path = ["devices", "dev1"];
+    let by = |name: &str, key: &SymmetricKey| token("hub.local", &path, key, Some(name));
+    let credentials = [
+        Credential::Sas("x".into()),
+        Credential::Sas(token("hub.local", &path, &key(9), None)),
+        Credential::Sas(token("hub.local", &["devices", "other"], &key(9), None)),
+        Credential::Sas(by("device", &key(9))),
+        Credential::Sas(by("service", &policy_key("service"))),
+        Credential::Sas(by("nobody", &key(9))),
+        Credential::Certificate(CertificateChain::from_der(vec![vec![1]]).unwrap()),
+        Credential::None,
+    ];
+    for credential in credentials {
+        let [known, unknown, other] = told(&credential);
+        assert_eq!(known.code(), ErrorCode::IotHubUnauthorized);
+        assert_eq!((&known, &known), (&unknown, &other), "{credential:?}");
+    }
+}
+
+#[test]
+fn a_policy_that_may_connect_any_device_gets_the_real_cause() {
+    let path = ["devices", "dev1"];
+    let token = token("hub.local", &path, &policy_key("device"), Some("device"));
+    assert_eq!(told(&Credential::Sas(token)), refusals());
+}
+
+#[test]
+fn only_the_credential_and_the_identity_are_veiled() {
+    let identity = "dev1".parse().unwrap();
+    for code in [ErrorCode::ServiceUnavailable, ErrorCode::DeviceDisabled] {
+        let error = HubError::new(code, "as it is");
+        let answer = uniform_refusal(&settings(), &identity, &Credential::None, &error, NOW);
+        assert_eq!(answer, None);
+    }
+}

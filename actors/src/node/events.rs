@@ -1,0 +1,191 @@
+//! Reading at this node's replica.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_cluster::{Fitness, PartitionHandle, Role, blocking};
+use roost_model::{ErrorCode, PartitionId, SequenceNumber, StoredBatch};
+use roost_partition::{PartitionError, Reader};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::metrics::ReaderLocation;
+use super::{Context, ServeAtNode};
+use crate::node::metrics;
+use crate::wire::error::{HubError, Refused};
+use crate::wire::events::{EncodedPage, EventRange, PartitionInfo, ReadEvents, ReadFrom};
+use crate::wire::reply::ReplyPort;
+
+/// A page of events carries at most this many bytes.
+const PAGE_BYTES: usize = 1 << 20;
+/// How long a replica may take to come as far as the reader is, until another one is asked.
+const CATCH_UP: Duration = Duration::from_secs(1);
+/// The interval at which a waiting read checks that the replica is still fit.
+const RECHECK: Duration = Duration::from_secs(2);
+
+/// The events that a replica has read.
+#[derive(Debug)]
+pub(crate) struct ReplicaPage {
+    /// The first one is cut to where the reader wants to begin.
+    pub(crate) batches: Vec<StoredBatch>,
+    pub(crate) next: SequenceNumber,
+    /// The stream as the replica knew it right after reading.
+    pub(crate) info: PartitionInfo,
+}
+
+/// Why a replica does not answer.
+#[derive(Debug)]
+pub(crate) enum ReplicaError {
+    /// There is none here that may, or it has not come far enough.
+    Unfit,
+    /// The token cannot be parsed.
+    Damaged(HubError),
+}
+
+/// Reads at this node's replica.
+pub(crate) async fn read_replica(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: EventRange,
+    asker: ReaderLocation,
+) -> Result<ReplicaPage, ReplicaError> {
+    let fitness = match request.lenient {
+        true => Fitness::Whole,
+        false => Fitness::InTouch,
+    };
+    let fit = || context.hub.reading_replica(partition, fitness);
+    let replica = fit().ok_or(ReplicaError::Unfit)?;
+    let mut appended = replica.appended();
+    caught_up(&replica, &mut appended, request).await?;
+    let reader = replica.reader();
+    let start = start(reader, request.from).await?;
+    let end = Instant::now() + Duration::from_millis(u64::from(request.wait_ms));
+    // Ends early, without events, when the replica is not fit any more: the reader moves on.
+    while *appended.borrow_and_update() <= start && Instant::now() < end && fit().is_some() {
+        let look = end.min(Instant::now() + RECHECK);
+        // After a timeout, the loop checks the replica again.
+        let _ = tokio::time::timeout_at(look, appended.wait_for(|next| *next > start)).await;
+    }
+    let max_events = request.max_events as usize;
+    let stored = *appended.borrow();
+    let batches = match stored <= start {
+        true => Vec::new(),
+        false => {
+            let read = move |reader: &Reader| reader.events(start, max_events, PAGE_BYTES);
+            off_thread(reader.clone(), read).await?
+        }
+    };
+    metrics::page_read(&context.hub, leads(&replica), asker);
+    // Where no event was found, the numbers up to the end were skipped by a restore: the reader waits behind them.
+    let reached = if max_events > 0 {
+        start.max(stored)
+    } else {
+        start
+    };
+    Ok(page(reader, reached, batches))
+}
+
+/// `reached` is where the reader goes on if there are no batches.
+fn page(reader: &Reader, reached: SequenceNumber, batches: Vec<StoredBatch>) -> ReplicaPage {
+    let last = batches.last();
+    let next = last.map_or(reached, |batch| batch.header.next_sequence());
+    ReplicaPage {
+        batches,
+        next,
+        info: PartitionInfo::from(reader.bounds()),
+    }
+}
+
+/// Waits until the replica has applied the watermark and reached the reader's position.
+async fn caught_up(
+    replica: &PartitionHandle,
+    appended: &mut watch::Receiver<SequenceNumber>,
+    request: EventRange,
+) -> Result<(), ReplicaError> {
+    let place = match request.from {
+        ReadFrom::Sequence(sequence) => sequence,
+        ReadFrom::After(sequence) => sequence.next(),
+        ReadFrom::Earliest | ReadFrom::Latest | ReadFrom::EnqueuedAfter(_) => SequenceNumber(0),
+    };
+    let wanted = place.max(request.applied);
+    let waiting = appended.wait_for(|next| *next >= wanted);
+    if let Ok(Ok(_)) = tokio::time::timeout(CATCH_UP, waiting).await {
+        return Ok(());
+    }
+    let next = *appended.borrow();
+    // A client may name a position past the end. Only the leader knows that it is past the end; and
+    // when no replica has contact with a leader, waiting here does no harm.
+    let may_wait = leads(replica) || request.lenient;
+    if next >= request.applied && may_wait {
+        Ok(())
+    } else {
+        Err(ReplicaError::Unfit)
+    }
+}
+
+fn leads(replica: &PartitionHandle) -> bool {
+    matches!(*replica.role().borrow(), Role::Leader { .. })
+}
+
+/// The number to begin at.
+async fn start(reader: &Reader, from: ReadFrom) -> Result<SequenceNumber, ReplicaError> {
+    let bounds = PartitionInfo::from(reader.bounds());
+    match from.place(&bounds) {
+        Ok(place) => Ok(place),
+        Err(time) => {
+            let look = move |reader: &Reader| reader.sequence_at_or_after(time);
+            off_thread(reader.clone(), look).await
+        }
+    }
+}
+
+/// Reads on a blocking thread: the tables are on disk, and the caller's thread may serve sockets.
+async fn off_thread<T: Send + 'static>(
+    reader: Reader,
+    work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
+) -> Result<T, ReplicaError> {
+    let done = blocking::run(move || work(&reader)).await;
+    let done = done.map_err(|error| ReplicaError::damaged(&error))?;
+    done.map_err(|error| ReplicaError::damaged(&error))
+}
+
+// === impl ReplicaError ===
+
+impl ReplicaError {
+    pub(crate) fn damaged(error: &dyn std::fmt::Display) -> ReplicaError {
+        tracing::error!(%error, "a replica cannot be read");
+        let reason = "the partition cannot be read";
+        ReplicaError::Damaged(HubError::new(ErrorCode::ServerError, reason))
+    }
+}
+
+impl ServeAtNode for ReadEvents {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let context = Arc::clone(context);
+        context.runtime.clone().spawn(async move {
+            match read_replica(
+                &context,
+                self.partition,
+                self.range,
+                ReaderLocation::Elsewhere,
+            )
+            .await
+            {
+                Ok(ReplicaPage {
+                    batches,
+                    next,
+                    info,
+                }) => {
+                    let batches = batches.iter().map(|one| one.encode().to_vec()).collect();
+                    reply.send(EncodedPage {
+                        batches,
+                        next,
+                        info,
+                    });
+                }
+                Err(ReplicaError::Unfit) => reply.refuse(Refused::NotLeader(None)),
+                Err(ReplicaError::Damaged(error)) => reply.refuse(error.into()),
+            }
+        });
+    }
+}

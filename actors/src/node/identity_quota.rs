@@ -1,0 +1,62 @@
+//! A cache of the number of identities in each partition.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_model::PartitionId;
+use tokio::time::Instant;
+
+/// How long a count is good for while there is much room.
+const FRESH: Duration = Duration::from_secs(5);
+
+/// The last known number of identities in each partition.
+#[derive(Debug, Default)]
+pub(crate) struct IdentityCounts(Mutex<Counts>);
+
+#[derive(Debug, Default)]
+struct Counts {
+    at: Option<Instant>,
+    by_partition: HashMap<PartitionId, u64>,
+}
+
+impl IdentityCounts {
+    /// Identities of the other partitions, if they were counted lately.
+    pub(crate) fn known(&self, me: PartitionId, now: Instant) -> Option<u64> {
+        let at = self.0.lock().at?;
+        (now < at + FRESH).then(|| self.without(me))
+    }
+
+    pub(crate) fn record(&self, counted: impl Iterator<Item = (PartitionId, u64)>, now: Instant) {
+        let mut counts = self.0.lock();
+        counts.by_partition.extend(counted);
+        counts.at = Some(now);
+    }
+
+    pub(crate) fn without(&self, me: PartitionId) -> u64 {
+        let counts = self.0.lock();
+        let others = counts.by_partition.iter();
+        others
+            .filter(|(partition, _)| **partition != me)
+            .map(|(_, count)| count)
+            .sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_count_is_good_for_a_while_and_a_partition_counts_with_what_it_last_had() {
+        let (identity_counts, now) = (IdentityCounts::default(), Instant::now());
+        assert_eq!(identity_counts.known(PartitionId(0), now), None);
+        let count = |partition, count| (PartitionId(partition), count);
+        identity_counts.record([count(0, 3), count(1, 5), count(2, 7)].into_iter(), now);
+        assert_eq!(identity_counts.known(PartitionId(1), now), Some(10));
+        let later = now + FRESH;
+        assert_eq!(identity_counts.known(PartitionId(1), later), None);
+        identity_counts.record([count(0, 4)].into_iter(), later);
+        assert_eq!(identity_counts.known(PartitionId(1), later), Some(11));
+    }
+}

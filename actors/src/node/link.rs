@@ -1,0 +1,69 @@
+//! The queue between a node's sessions and their link to a partition's leader.
+
+use bytes::Bytes;
+use tokio::sync::{mpsc, oneshot};
+
+use super::session::OpenRecord;
+use crate::wire::session::CloseReason;
+
+/// Why a record was not stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SendFailure {
+    /// The session is over, for this reason.
+    Closed(CloseReason),
+}
+
+/// A record, its session, and the sender of its receipt.
+#[derive(Debug)]
+pub(crate) struct Submission {
+    pub(crate) session: OpenRecord,
+    pub(crate) record: Bytes,
+    pub(crate) done: oneshot::Sender<Result<(), SendFailure>>,
+}
+
+/// An entry of a link's queue.
+#[derive(Debug)]
+pub(crate) enum LinkMessage<R = Submission> {
+    /// A record to store.
+    Append(R),
+    /// A session was opened: the link must connect, even without records.
+    Attached,
+    /// The leader has marked this node's sessions as unconfirmed: the link must reattach them.
+    Confirm,
+}
+
+/// A handle to a partition's link on this node.
+#[derive(Debug, Clone)]
+pub(crate) struct LinkHandle {
+    pub(crate) queue: mpsc::Sender<LinkMessage>,
+}
+
+impl LinkHandle {
+    /// Makes the link reattach its sessions.
+    pub(crate) async fn confirm(&self) {
+        // The queue is closed only when the node stops.
+        let _ = self.queue.send(LinkMessage::Confirm).await;
+    }
+
+    /// Waits for room in the queue, first come, first served.
+    pub(crate) async fn reserve(&self) -> Option<mpsc::Permit<'_, LinkMessage>> {
+        self.queue.reserve().await.ok()
+    }
+}
+
+impl Submission {
+    /// Resolves the receipt. A rejected record ends its session.
+    pub(crate) fn complete(self, is_stored: bool) {
+        if is_stored {
+            let _ = self.done.send(Ok(()));
+        } else {
+            self.session.close(CloseReason::Superseded);
+            self.fail(CloseReason::Superseded);
+        }
+    }
+
+    pub(crate) fn fail(self, reason: CloseReason) {
+        // The receipt is gone if the device has disconnected.
+        let _ = self.done.send(Err(SendFailure::Closed(reason)));
+    }
+}

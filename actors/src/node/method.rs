@@ -1,0 +1,239 @@
+//! A node's state of direct methods: callers that wait, and invocations in flight.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use dashmap::DashMap;
+use metrics::{Unit, counter, describe_counter, describe_histogram, histogram};
+use parking_lot::Mutex;
+use roost_cluster::Hub;
+use roost_model::Identity;
+use tokio::sync::oneshot;
+
+use super::{Context, ServeAtNode};
+use crate::wire::method::{InvocationResult, IsResultAwaited, ReturnMethodResult};
+use crate::wire::reply::ReplyPort;
+
+/// This node's invocations. Their numbers differ from start to start, so that late results for an
+/// earlier start match none.
+#[derive(Debug)]
+pub(crate) struct Invocations {
+    next: AtomicU64,
+    waiting: DashMap<u64, oneshot::Sender<InvocationResult>>,
+    /// Invocations that leaders on this node have yet to hand to an edge, by device and term.
+    pub(crate) at_leader: InFlight,
+    /// Invocations that devices at this node have yet to answer, by session.
+    pub(crate) at_edge: InFlight,
+}
+
+/// Counts invocations by identity and by a term or epoch. Only counts above zero take memory.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct InFlight(Arc<Mutex<HashMap<(Identity, u64), u32>>>);
+
+/// One invocation in flight; counts until dropped.
+#[derive(Debug)]
+pub(crate) struct InFlightPermit {
+    counts: InFlight,
+    key: (Identity, u64),
+}
+
+/// The device is to do something and to say how it went.
+#[derive(Debug)]
+pub struct MethodRequest {
+    /// The method's name.
+    pub name: String,
+    /// JSON; `null` when the caller gave nothing.
+    pub payload: Bytes,
+    /// Where the answer goes.
+    pub reply: MethodReply,
+}
+
+/// Takes the device's answer. Dropped without one, it says that the connection ended.
+#[derive(Debug)]
+pub struct MethodReply(oneshot::Sender<InvocationResult>);
+
+/// An invocation that waits for its result; forgotten when dropped.
+#[derive(Debug)]
+pub(crate) struct Waiting<'a> {
+    invocations: &'a Invocations,
+    pub(crate) number: u64,
+    pub(crate) result: oneshot::Receiver<InvocationResult>,
+}
+
+impl Invocations {
+    /// `first` is the number of the first invocation.
+    pub(crate) fn new(first: u64) -> Self {
+        Self {
+            next: AtomicU64::new(first),
+            waiting: DashMap::new(),
+            at_leader: InFlight::default(),
+            at_edge: InFlight::default(),
+        }
+    }
+
+    pub(crate) fn begin(&self) -> Waiting<'_> {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let (send, result) = oneshot::channel();
+        self.waiting.insert(number, send);
+        Waiting {
+            invocations: self,
+            number,
+            result,
+        }
+    }
+
+    /// Whether the caller still waits for a result.
+    pub(crate) fn is_awaited(&self, number: u64) -> bool {
+        self.waiting.contains_key(&number)
+    }
+
+    /// Hands a result to its caller, if that still waits.
+    pub(crate) fn resolve(&self, number: u64, result: InvocationResult) {
+        if let Some((_, waiting)) = self.waiting.remove(&number) {
+            // Its caller may have given up this very moment.
+            let _ = waiting.send(result);
+        }
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.invocations.waiting.remove(&self.number);
+    }
+}
+
+impl InFlight {
+    /// Counts one more invocation; `None` when there are `limit` already.
+    pub(crate) fn try_acquire(
+        &self,
+        identity: &Identity,
+        scope: u64,
+        limit: u32,
+    ) -> Option<InFlightPermit> {
+        let key = (identity.clone(), scope);
+        let mut counts = self.0.lock();
+        if counts.get(&key).copied().unwrap_or(0) >= limit {
+            return None;
+        }
+        *counts.entry(key.clone()).or_default() += 1;
+        Some(InFlightPermit {
+            counts: self.clone(),
+            key,
+        })
+    }
+}
+
+impl Drop for InFlightPermit {
+    fn drop(&mut self) {
+        let mut counts = self.counts.0.lock();
+        match counts.get_mut(&self.key) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => {
+                counts.remove(&self.key);
+            }
+        }
+    }
+}
+
+impl MethodReply {
+    /// Sends the device's answer to the caller, who may have given up. `payload` is JSON, or empty
+    /// for `null`.
+    pub fn send(self, status: i32, payload: Vec<u8>) {
+        let _ = self.0.send(InvocationResult::Answered { status, payload });
+    }
+
+    /// Whether the time for the answer is over.
+    pub fn is_over(&self) -> bool {
+        self.0.is_closed()
+    }
+}
+
+impl MethodRequest {
+    pub(crate) fn new(
+        name: String,
+        payload: Vec<u8>,
+    ) -> (Self, oneshot::Receiver<InvocationResult>) {
+        let (send, answer) = oneshot::channel();
+        let request = Self {
+            name,
+            payload: payload.into(),
+            reply: MethodReply(send),
+        };
+        (request, answer)
+    }
+}
+
+impl ServeAtNode for ReturnMethodResult {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        context.invocations.resolve(self.number, self.result);
+        reply.send(());
+    }
+}
+
+impl ServeAtNode for IsResultAwaited {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        reply.send(context.invocations.is_awaited(self.number));
+    }
+}
+
+pub(super) fn describe_metrics() {
+    describe_counter!(
+        "roost_methods_total",
+        Unit::Count,
+        "direct methods called through this node, by result"
+    );
+    describe_histogram!(
+        "roost_method_seconds",
+        Unit::Seconds,
+        "time from a call of a direct method at this node to the device's answer"
+    );
+}
+
+/// `result` is an error code's name, or `Answered`.
+pub(crate) fn method_finished(hub: &Hub, result: &'static str) {
+    counter!("roost_methods_total", "hub" => hub.label(), "result" => result).increment(1);
+}
+
+pub(crate) fn method_answered(hub: &Hub, took: Duration) {
+    histogram!("roost_method_seconds", "hub" => hub.label()).record(took.as_secs_f64());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_result_finds_its_invocation_once() {
+        let invocations = Invocations::new(7);
+        let mut waiting = invocations.begin();
+        assert_eq!(waiting.number, 7);
+        invocations.resolve(8, InvocationResult::TimedOut);
+        invocations.resolve(7, InvocationResult::NotOnline);
+        invocations.resolve(7, InvocationResult::TimedOut);
+        let result = (&mut waiting.result).await;
+        assert_eq!(result, Ok(InvocationResult::NotOnline));
+    }
+
+    #[test]
+    fn invocations_in_flight_are_limited_for_each_session_and_leave_nothing_behind() {
+        let (counts, device) = (InFlight::default(), "d".parse().unwrap());
+        let first = counts.try_acquire(&device, 1, 1).unwrap();
+        assert!(counts.try_acquire(&device, 1, 1).is_none());
+        assert!(counts.try_acquire(&device, 2, 1).is_some());
+        drop(first);
+        assert!(counts.try_acquire(&device, 1, 1).is_some());
+        assert!(counts.0.lock().is_empty());
+    }
+
+    #[test]
+    fn a_caller_that_gave_up_is_forgotten() {
+        let invocations = Invocations::new(0);
+        let waiting = invocations.begin();
+        assert!(invocations.is_awaited(0));
+        drop(waiting);
+        assert!(!invocations.is_awaited(0));
+    }
+}

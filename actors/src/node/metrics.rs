@@ -1,0 +1,248 @@
+//! The metrics of this layer.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use metrics::{
+    Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
+use roost_cluster::Hub;
+use roost_partition::{QueryPlan, QueueStatistics};
+
+/// Names, units and meanings, for the endpoint's HELP lines.
+pub(super) fn describe_metrics() {
+    describe_gauge!(
+        "roost_sessions",
+        Unit::Count,
+        "device sessions whose sockets this node holds"
+    );
+    describe_gauge!(
+        "roost_device_actors",
+        Unit::Count,
+        "device actors in memory on this node"
+    );
+    describe_counter!(
+        "roost_link_connects_total",
+        Unit::Count,
+        "times that this node's edge connected to a partition's leader"
+    );
+    describe_counter!(
+        "roost_link_retries_total",
+        Unit::Count,
+        "times that no leader of a partition could be reached"
+    );
+    describe_counter!(
+        "roost_sessions_revoked_total",
+        Unit::Count,
+        "sessions ended by this node as leader because a policy's key or an authority is gone"
+    );
+    describe_histogram!(
+        "roost_link_recovery_seconds",
+        Unit::Seconds,
+        "time from losing a partition's leader to having a confirmed one again"
+    );
+    describe_counter!(
+        "roost_link_sessions_confirmed_total",
+        Unit::Count,
+        "sessions that this node's edge named to a partition's leader"
+    );
+    describe_gauge!(
+        "roost_messages_waiting",
+        Unit::Count,
+        "cloud-to-device messages in the queues of the partitions that this node leads"
+    );
+    describe_gauge!(
+        "roost_dead_letters",
+        Unit::Count,
+        "dead letters kept in the partitions that this node leads"
+    );
+    describe_gauge!(
+        "roost_feedback_waiting",
+        Unit::Count,
+        "records of feedback in the partitions that this node leads that nobody has received"
+    );
+    describe_gauge!(
+        "roost_couriers",
+        Unit::Count,
+        "devices to whose sessions this node brings messages at the moment"
+    );
+    describe_requests();
+}
+
+fn describe_requests() {
+    describe_counter!(
+        "roost_event_pages_read_total",
+        Unit::Count,
+        "pages of events that replicas on this node answered, by role and by where the reader is"
+    );
+    describe_gauge!(
+        "roost_event_readers",
+        Unit::Count,
+        "readers with a lease whose links this node holds"
+    );
+    describe_counter!(
+        "roost_event_readers_displaced_total",
+        Unit::Count,
+        "readers at this node that lost their leases, by reason"
+    );
+
+    describe_counter!(
+        "roost_twin_updates_total",
+        Unit::Count,
+        "twin updates that leaders on this node acknowledged, by who made them"
+    );
+    describe_counter!(
+        "roost_desired_catch_ups_total",
+        Unit::Count,
+        "sessions at this node that were told again of changes that they had missed"
+    );
+    describe_counter!(
+        "roost_desired_told_whole_total",
+        Unit::Count,
+        "sessions that this node's leaders told all desired properties, changes being too long ago"
+    );
+    describe_histogram!(
+        "roost_query_slice_seconds",
+        Unit::Seconds,
+        "time that a leader worked on a slice of a query, by how it found rows"
+    );
+    describe_counter!(
+        "roost_query_rows_looked_at_total",
+        Unit::Count,
+        "rows that queries looked at on this node, by how they were found"
+    );
+    describe_counter!(
+        "roost_query_indexes_built_total",
+        Unit::Count,
+        "indexes that this node's leaders built because queries could use them"
+    );
+}
+
+/// Where a reader is that a replica on this node answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReaderLocation {
+    Here,
+    Elsewhere,
+}
+
+/// A page of events was read from this node's tables.
+pub(crate) fn page_read(hub: &Hub, leads: bool, asker: ReaderLocation) {
+    let role = if leads { "leader" } else { "follower" };
+    let reader = match asker {
+        ReaderLocation::Here => "here",
+        ReaderLocation::Elsewhere => "elsewhere",
+    };
+    counter!("roost_event_pages_read_total", "hub" => hub.label(), "role" => role, "reader" => reader).increment(1);
+}
+
+/// `reason` is `owned` or `crowded`.
+pub(crate) fn reader_evicted(hub: &Hub, reason: &'static str) {
+    counter!("roost_event_readers_displaced_total", "hub" => hub.label(), "reason" => reason)
+        .increment(1);
+}
+
+pub(crate) fn twin_updated_by_backend(hub: &Hub) {
+    counter!("roost_twin_updates_total", "hub" => hub.label(), "by" => "backend").increment(1);
+}
+
+pub(crate) fn twin_updated_by_device(hub: &Hub) {
+    counter!("roost_twin_updates_total", "hub" => hub.label(), "by" => "device").increment(1);
+}
+
+pub(crate) fn desired_caught_up(hub: &Hub) {
+    counter!("roost_desired_catch_ups_total", "hub" => hub.label()).increment(1);
+}
+
+/// A device got all of its desired properties, because it had missed more changes than are kept.
+pub(crate) fn desired_told_whole(hub: &Hub) {
+    counter!("roost_desired_told_whole_total", "hub" => hub.label()).increment(1);
+}
+
+/// Index paths are not a label, because their number is unbounded.
+pub(crate) fn query_slice(hub: &Hub, plan: &QueryPlan, looked_at: u64, took: Duration) {
+    let plan = match plan {
+        QueryPlan::Scan => "scan",
+        QueryPlan::Ids => "ids",
+        QueryPlan::Index(_) => "index",
+        QueryPlan::Counters => "counters",
+    };
+    histogram!("roost_query_slice_seconds", "hub" => hub.label(), "plan" => plan)
+        .record(took.as_secs_f64());
+    counter!("roost_query_rows_looked_at_total", "hub" => hub.label(), "plan" => plan)
+        .increment(looked_at);
+}
+
+pub(crate) fn index_built(hub: &Hub) {
+    counter!("roost_query_indexes_built_total", "hub" => hub.label()).increment(1);
+}
+
+/// A session was ended because the policy or authority that it rested on is gone.
+pub(crate) fn session_revoked(hub: &Hub) {
+    counter!("roost_sessions_revoked_total", "hub" => hub.label()).increment(1);
+}
+
+pub(crate) fn link_connected(hub: &Hub, sessions: usize) {
+    counter!("roost_link_connects_total", "hub" => hub.label()).increment(1);
+    counter!("roost_link_sessions_confirmed_total", "hub" => hub.label())
+        .increment(sessions as u64);
+}
+
+pub(crate) fn link_retried(hub: &Hub) {
+    counter!("roost_link_retries_total", "hub" => hub.label()).increment(1);
+}
+
+pub(crate) fn link_recovered(hub: &Hub, took: Duration) {
+    histogram!("roost_link_recovery_seconds", "hub" => hub.label()).record(took.as_secs_f64());
+}
+
+/// Counts the live instances of something, for a gauge.
+#[derive(Debug, Default)]
+pub(crate) struct Population(Arc<AtomicUsize>);
+
+/// One instance of a [`Population`]; counts until dropped.
+#[derive(Debug)]
+pub(crate) struct Member(Arc<AtomicUsize>);
+
+impl Population {
+    pub(crate) fn join(&self) -> Member {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Member(Arc::clone(&self.0))
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The gauges of one hub on this node. They are set as a whole and never incremented, so they stay
+/// right when the hub, and with it the label, is renamed.
+#[derive(Debug, Default)]
+pub(crate) struct Gauges {
+    pub(crate) sessions: usize,
+    pub(crate) readers: usize,
+    pub(crate) device_actors: usize,
+    pub(crate) pumps: usize,
+    /// One entry for each partition that this node leads.
+    pub(crate) queues: Vec<QueueStatistics>,
+}
+
+impl Gauges {
+    pub(crate) fn publish(&self, hub: &str) {
+        let labels = [("hub", hub.to_owned())];
+        let sum = |of: fn(&QueueStatistics) -> u64| self.queues.iter().map(of).sum::<u64>() as f64;
+        gauge!("roost_sessions", &labels).set(self.sessions as f64);
+        gauge!("roost_event_readers", &labels).set(self.readers as f64);
+        gauge!("roost_device_actors", &labels).set(self.device_actors as f64);
+        gauge!("roost_couriers", &labels).set(self.pumps as f64);
+        gauge!("roost_messages_waiting", &labels).set(sum(|part| part.queued));
+        gauge!("roost_dead_letters", &labels).set(sum(|part| part.dead_letters));
+        gauge!("roost_feedback_waiting", &labels).set(sum(|part| part.feedback));
+    }
+}

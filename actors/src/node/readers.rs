@@ -1,0 +1,283 @@
+//! The readers whose links this node holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roost_model::PartitionId;
+use tokio::sync::{Notify, watch};
+
+use super::{Context, ServeAtNode};
+use crate::node::metrics;
+use crate::wire::error::HubError;
+use crate::wire::readers::{
+    EvictReaders, LeaseDenial, LeaseStamp, PromptLeaseRenewal, ReaderClaim,
+};
+use crate::wire::reply::ReplyPort;
+
+/// The most readers of one partition at one node, over all groups, that hold or request a lease.
+const MAX_READERS: usize = 1_024;
+/// Bytes of a reader's name that are kept.
+const MAX_NAME: usize = 128;
+
+/// All readers of this node.
+#[derive(Debug)]
+pub(crate) struct ReaderTable {
+    state: Mutex<State>,
+    /// There is something to tell a leader.
+    pub(crate) news: Notify,
+}
+
+#[derive(Debug)]
+struct State {
+    next: u64,
+    partitions: BTreeMap<PartitionId, BTreeMap<u64, Arc<LocalReader>>>,
+    /// Partitions whose leases must be renewed now.
+    changed: BTreeSet<PartitionId>,
+}
+
+/// A reader at this node.
+#[derive(Debug)]
+pub(crate) struct LocalReader {
+    number: u64,
+    group: String,
+    level: Option<i64>,
+    name: String,
+    granted: Mutex<Option<LeaseStamp>>,
+    evicted: watch::Sender<Option<LeaseDenial>>,
+}
+
+// === impl ReaderTable ===
+
+impl ReaderTable {
+    /// `first` is the number of the first reader; an earlier start of this node gave out lower ones.
+    pub(crate) fn new(first: u64) -> ReaderTable {
+        let state = State {
+            next: first,
+            partitions: BTreeMap::new(),
+            changed: BTreeSet::new(),
+        };
+        ReaderTable {
+            state: Mutex::new(state),
+            news: Notify::new(),
+        }
+    }
+
+    /// Keeps a reader, and gives it a number.
+    pub(crate) fn insert(
+        &self,
+        partition: PartitionId,
+        slot: LocalReader,
+    ) -> Result<Arc<LocalReader>, HubError> {
+        let mut state = self.state.lock();
+        let number = state.next;
+        let readers = state.partitions.entry(partition).or_default();
+        if readers.len() >= MAX_READERS {
+            let reason = "too many readers of this partition are attaching at this node";
+            return Err(HubError::unavailable(reason));
+        }
+        let slot = Arc::new(LocalReader { number, ..slot });
+        readers.insert(number, Arc::clone(&slot));
+        state.next += 1;
+        drop(state);
+        // The renewals sleep while no partition is read here.
+        self.news.notify_one();
+        Ok(slot)
+    }
+
+    /// Forgets a reader, and has its leader told.
+    pub(crate) fn remove(&self, partition: PartitionId, slot: &LocalReader) {
+        let mut state = self.state.lock();
+        if let Some(readers) = state.partitions.get_mut(&partition) {
+            readers.remove(&slot.number);
+            if readers.is_empty() {
+                state.partitions.remove(&partition);
+            }
+        }
+        state.changed.insert(partition);
+
+        drop(state);
+        self.news.notify_one();
+    }
+
+    /// Has a partition's leader told of all readers.
+    pub(crate) fn request_renewal(&self, partition: PartitionId) {
+        let mut state = self.state.lock();
+        if state.partitions.contains_key(&partition) {
+            state.changed.insert(partition);
+            drop(state);
+            self.news.notify_one();
+        }
+    }
+
+    /// Ends a reader's lease. False when it is gone or was evicted before.
+    pub(crate) fn evict(&self, partition: PartitionId, number: u64, why: LeaseDenial) -> bool {
+        let state = self.state.lock();
+        let readers = state.partitions.get(&partition);
+        let slot = readers.and_then(|readers| readers.get(&number));
+        slot.is_some_and(|slot| slot.evict(why))
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.state
+            .lock()
+            .partitions
+            .values()
+            .map(BTreeMap::len)
+            .sum()
+    }
+
+    /// The content of a renewal: the next reader's number, and all readers of the partition below
+    /// it.
+    pub(crate) fn claims(&self, partition: PartitionId) -> (u64, Vec<ReaderClaim>) {
+        let state = self.state.lock();
+        let readers = state.partitions.get(&partition);
+        let readers = readers.into_iter().flat_map(BTreeMap::values);
+        // An evicted reader is about to leave, and must not renew its lease.
+        let staying = readers.filter(|slot| slot.evicted.borrow().is_none());
+        (state.next, staying.map(|slot| slot.claim()).collect())
+    }
+
+    /// Takes the partitions whose leases must be renewed now.
+    pub(crate) fn take_changed(&self) -> BTreeSet<PartitionId> {
+        std::mem::take(&mut self.state.lock().changed)
+    }
+
+    /// Partitions that are read here.
+    pub(crate) fn partitions(&self) -> Vec<PartitionId> {
+        self.state.lock().partitions.keys().copied().collect()
+    }
+}
+
+// === impl LocalReader ===
+
+impl LocalReader {
+    /// A reader without a number.
+    pub(crate) fn new(group: &str, level: Option<i64>, name: &str) -> LocalReader {
+        let end = name.floor_char_boundary(MAX_NAME);
+        LocalReader {
+            number: 0,
+            group: group.to_ascii_lowercase(),
+            level,
+            name: name[..end].to_owned(),
+            granted: Mutex::new(None),
+            evicted: watch::channel(None).0,
+        }
+    }
+
+    pub(crate) fn claim(&self) -> ReaderClaim {
+        ReaderClaim {
+            number: self.number,
+            group: self.group.clone(),
+            level: self.level,
+            name: self.name.clone(),
+            granted: *self.granted.lock(),
+        }
+    }
+
+    pub(crate) fn granted(&self, stamp: LeaseStamp) {
+        *self.granted.lock() = Some(stamp);
+    }
+
+    fn evict(&self, why: LeaseDenial) -> bool {
+        self.evicted.send_if_modified(|evicted| {
+            let first = evicted.is_none();
+            if first {
+                evicted.replace(why);
+            }
+            first
+        })
+    }
+
+    /// Resolves with the reason of an eviction, or with `None` when the reader leaves.
+    pub(crate) fn evicted(&self) -> impl Future<Output = Option<HubError>> + Send + use<> {
+        let mut evicted = self.evicted.subscribe();
+        async move {
+            let why = evicted.wait_for(Option::is_some).await.ok()?;
+            why.as_ref().map(HubError::from)
+        }
+    }
+}
+
+impl Context {
+    /// Ends the lease of one of this node's readers, by order of the partition's leader.
+    pub(crate) fn evict_reader(&self, partition: PartitionId, number: u64, why: LeaseDenial) {
+        let reason = why.label();
+        if self.readers.evict(partition, number, why) {
+            metrics::reader_evicted(&self.hub, reason);
+        }
+    }
+}
+
+impl ServeAtNode for PromptLeaseRenewal {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        context.readers.request_renewal(self.partition);
+        reply.send(());
+    }
+}
+
+impl ServeAtNode for EvictReaders {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        for (number, why) in self.readers {
+            context.evict_reader(self.partition, number, why);
+        }
+        reply.send(());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARTITION: PartitionId = PartitionId(3);
+
+    fn insert(table: &ReaderTable, name: &str) -> Arc<LocalReader> {
+        table
+            .insert(PARTITION, LocalReader::new("$Default", None, name))
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_reader_hears_that_it_has_to_go_once_and_is_not_named_again() {
+        let table = ReaderTable::new(40);
+        let (slot, other) = (insert(&table, "a"), insert(&table, "b"));
+        let heard = slot.evicted();
+        table.evict(PARTITION, 40, LeaseDenial::Crowded { most: 5 });
+        table.evict(PARTITION, 40, LeaseDenial::Crowded { most: 6 });
+        let error = heard.await.unwrap();
+        assert_eq!(error.code(), roost_model::ErrorCode::IotHubQuotaExceeded);
+        assert!(error.to_string().starts_with("5 readers"), "{error}");
+        assert_eq!(table.claims(PARTITION), (42, vec![other.claim()]));
+    }
+
+    #[tokio::test]
+    async fn a_departure_makes_a_renewal_due() {
+        let table = ReaderTable::new(0);
+        let slot = insert(&table, "a");
+        let heard = slot.evicted();
+        assert!(table.take_changed().is_empty(), "who comes asks by itself");
+        table.remove(PARTITION, &slot);
+        assert_eq!(table.take_changed(), [PARTITION].into());
+        assert_eq!(table.claims(PARTITION), (1, vec![]));
+        assert!(table.partitions().is_empty());
+        drop(slot);
+        assert_eq!(heard.await, None);
+    }
+
+    #[test]
+    fn the_first_reader_wakes_the_renewals() {
+        use futures::FutureExt as _;
+        let table = ReaderTable::new(0);
+        assert_eq!(table.news.notified().now_or_never(), None);
+        insert(&table, "a");
+        assert_eq!(table.news.notified().now_or_never(), Some(()));
+    }
+
+    #[test]
+    fn names_are_cut_and_groups_are_in_lower_case() {
+        let table = ReaderTable::new(0);
+        let claim = insert(&table, &"ä".repeat(100)).claim();
+        assert_eq!(claim.group, "$default");
+        assert_eq!(claim.name.len(), MAX_NAME);
+    }
+}

@@ -1,0 +1,32 @@
+//! Waiting for a change of the hub's settings to reach this node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Context, ServeAtNode};
+use crate::wire::error::Refused;
+use crate::wire::reply::ReplyPort;
+use crate::wire::revocation::AwaitRevision;
+
+/// How long a node may lag behind a change of the settings that it was told of.
+pub(crate) const CATCH_UP: Duration = Duration::from_secs(3);
+
+/// Waits until this node knows the settings of `revision`; false after a timeout.
+pub(crate) async fn await_revision(context: &Context, revision: u64) -> bool {
+    let mut meta = context.meta.clone();
+    let known = meta.wait_for(|meta| {
+        let unit = meta.units.get(&context.hub.id());
+        unit.is_some_and(|unit| unit.settings.revision >= revision)
+    });
+    matches!(tokio::time::timeout(CATCH_UP, known).await, Ok(Ok(_)))
+}
+
+impl ServeAtNode for AwaitRevision {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let context = Arc::clone(context);
+        context.runtime.clone().spawn(async move {
+            let is_known = await_revision(&context, self.revision).await;
+            reply.send_result(is_known.then_some(()).ok_or(Refused::Unknown));
+        });
+    }
+}

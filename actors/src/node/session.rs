@@ -1,0 +1,209 @@
+//! The sessions whose sockets this node holds.
+
+mod inbox;
+pub(crate) mod table;
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use roost_model::{
+    AuthKind, AuthMethod, Channels, ConnectionEpoch, Generation, Identity, PartitionId, Timestamp,
+};
+use tokio::sync::{Mutex, Notify, watch};
+
+use super::Delivery;
+use super::twin::Reports;
+use super::twin::desired::DesiredFeed;
+use crate::wire::session::{Attached, CloseReason};
+use inbox::Inbox;
+
+/// One session as its edge keeps it.
+#[derive(Debug)]
+pub struct EdgeSession {
+    /// The attached device or module.
+    pub identity: Identity,
+    /// Orders the sessions of an identity.
+    pub epoch: ConnectionEpoch,
+    /// The identity's generation when it attached.
+    pub generation: Generation,
+    credential: parking_lot::Mutex<SessionCredential>,
+    /// Where its device lives.
+    pub partition: PartitionId,
+    /// The Plug and Play model that the device named.
+    pub(crate) model_id: Option<Box<str>>,
+    /// The sequence of the last event; held over queueing, so order of calls is order of storage.
+    pub(crate) sequence: Mutex<u64>,
+    /// The subscriptions; locked during a change, so that changes keep their order.
+    pub(crate) channels: Mutex<Channels>,
+    /// Subscriptions that were resumed from an earlier connection.
+    pub resumed: Option<Channels>,
+    pub(crate) reports: Reports,
+    pub(crate) inbox: Inbox,
+    pub(crate) desired: parking_lot::Mutex<DesiredFeed>,
+
+    /// Records that the partition has not answered for.
+    open_records: AtomicU32,
+    records_answered: Notify,
+    closed: watch::Sender<Option<CloseReason>>,
+}
+
+/// How a session proved itself last.
+#[derive(Debug, Clone, Copy)]
+struct SessionCredential {
+    /// Stamped on its events.
+    auth: AuthMethod,
+    /// When its token, or a certificate that it relies on, runs out.
+    expires_at: Option<Timestamp>,
+}
+
+/// The session of one record that waits for the partition's answer; counts until dropped.
+#[derive(Debug)]
+pub(crate) struct OpenRecord(Arc<EdgeSession>);
+
+impl EdgeSession {
+    pub(crate) fn new(
+        identity: Identity,
+        partition: PartitionId,
+        model_id: Option<String>,
+        attached: Attached,
+    ) -> EdgeSession {
+        EdgeSession {
+            identity,
+            epoch: attached.epoch,
+            generation: attached.generation,
+            credential: parking_lot::Mutex::new(SessionCredential {
+                auth: attached.auth,
+                expires_at: attached.expires_at,
+            }),
+            partition,
+            model_id: model_id.map(Into::into),
+            sequence: Mutex::new(0),
+            channels: Mutex::new(attached.resumed.unwrap_or_default()),
+            resumed: attached.resumed,
+            reports: Reports::default(),
+            inbox: Inbox::default(),
+            desired: parking_lot::Mutex::new(DesiredFeed::new(attached.desired_version)),
+
+            open_records: AtomicU32::new(0),
+            records_answered: Notify::new(),
+            closed: watch::channel(None).0,
+        }
+    }
+
+    /// How the session proved itself.
+    pub(crate) fn auth(&self) -> AuthMethod {
+        self.credential.lock().auth
+    }
+
+    /// The expiry and the kind of the session's credential.
+    fn expiry(&self) -> Option<(Timestamp, AuthKind)> {
+        let SessionCredential { auth, expires_at } = *self.credential.lock();
+        Some((expires_at?, auth.kind))
+    }
+
+    /// The session relies on another credential from now on.
+    pub(crate) fn renewed(&self, auth: AuthMethod, expires_at: Option<Timestamp>) {
+        *self.credential.lock() = SessionCredential { auth, expires_at };
+    }
+
+    /// Ends the session; the first reason stands.
+    pub fn close(&self, reason: CloseReason) {
+        self.closed.send_if_modified(|closed| {
+            let first = closed.is_none();
+            closed.get_or_insert(reason);
+            first
+        });
+    }
+
+    /// The next thing that the hub has for the device. Cancel-safe; for one taker at a time.
+    pub async fn next_delivery(&self) -> Delivery {
+        self.inbox.next().await
+    }
+
+    /// Counts one more record that is on its way.
+    pub(crate) fn open_record(self: &Arc<Self>) -> OpenRecord {
+        self.open_records.fetch_add(1, Ordering::AcqRel);
+        OpenRecord(Arc::clone(self))
+    }
+
+    /// Waits until no record is in flight. For one waiter at a time.
+    pub(crate) async fn all_answered(&self) {
+        while self.open_records.load(Ordering::Acquire) > 0 {
+            self.records_answered.notified().await;
+        }
+    }
+
+    /// Why the session ended, if it did.
+    pub fn close_reason(&self) -> Option<CloseReason> {
+        *self.closed.borrow()
+    }
+
+    /// Resolves when the hub ends the session.
+    pub async fn closed(&self) -> CloseReason {
+        let mut closed = self.closed.subscribe();
+        loop {
+            if let Some(reason) = *closed.borrow_and_update() {
+                return reason;
+            }
+            if closed.changed().await.is_err() {
+                return CloseReason::Shutdown;
+            }
+        }
+    }
+}
+
+impl Drop for OpenRecord {
+    fn drop(&mut self) {
+        if self.0.open_records.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.0.records_answered.notify_one();
+        }
+    }
+}
+
+impl Deref for OpenRecord {
+    type Target = EdgeSession;
+
+    fn deref(&self) -> &EdgeSession {
+        &self.0
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use roost_model::{AuthScope, DeviceId};
+
+    use super::*;
+
+    /// A session of a device.
+    pub(crate) fn slot(device: &str, partition: u16, epoch: u64) -> Arc<EdgeSession> {
+        let attached = Attached {
+            epoch: ConnectionEpoch(epoch),
+            generation: Generation(1),
+            auth: AuthMethod::new(AuthScope::Device, AuthKind::Sas),
+            expires_at: None,
+            resumed: None,
+            desired_version: None,
+        };
+        let identity = Identity::device(DeviceId::parse(device).unwrap());
+        Arc::new(EdgeSession::new(
+            identity,
+            PartitionId(partition),
+            None,
+            attached,
+        ))
+    }
+
+    #[tokio::test]
+    async fn a_session_knows_when_its_last_record_is_answered() {
+        let slot = slot("d", 0, 1);
+        slot.all_answered().await;
+        let open = [slot.open_record(), slot.open_record()];
+        let mut answered = std::pin::pin!(slot.all_answered());
+        for record in open {
+            assert!(futures::poll!(&mut answered).is_pending());
+            drop(record);
+        }
+        answered.await;
+    }
+}

@@ -1,0 +1,213 @@
+//! The sessions of a node.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dashmap::DashMap;
+use roost_model::{AuthKind, ConnectionEpoch, Identity, PartitionId, Timestamp};
+
+use super::EdgeSession;
+use crate::wire::session::CloseReason;
+
+/// A hub's sessions at this node, by partition, so that work for one partition does not visit the
+/// others.
+#[derive(Debug, Default)]
+pub struct Sessions {
+    by_partition: DashMap<PartitionId, HashMap<Identity, Arc<EdgeSession>>>,
+}
+
+// === impl Sessions ===
+
+impl Sessions {
+    /// Keeps a session; an older one of the same identity on this node ends.
+    pub(crate) fn insert(&self, slot: Arc<EdgeSession>) {
+        let mut sessions = self.by_partition.entry(slot.partition).or_default();
+        let over = match sessions.entry(slot.identity.clone()) {
+            Entry::Vacant(free) => {
+                free.insert(slot);
+                return;
+            }
+            // Two connects crossed: the log has decided, and not for this one.
+            Entry::Occupied(held) if held.get().epoch > slot.epoch => slot,
+            Entry::Occupied(mut held) => held.insert(slot),
+        };
+        over.close(CloseReason::Superseded);
+    }
+
+    /// A session of this node that is not over.
+    pub(crate) fn get(
+        &self,
+        partition: PartitionId,
+        identity: &Identity,
+        epoch: ConnectionEpoch,
+    ) -> Option<Arc<EdgeSession>> {
+        let sessions = self.by_partition.get(&partition)?;
+        let slot = sessions.get(identity)?;
+        (slot.epoch == epoch && slot.close_reason().is_none()).then(|| Arc::clone(slot))
+    }
+
+    /// Says of each of these sessions of a partition whether it is here and not over.
+    pub(crate) fn hold(
+        &self,
+        partition: PartitionId,
+        sessions: &[(Identity, ConnectionEpoch)],
+    ) -> Vec<bool> {
+        let held = |(identity, epoch): &(Identity, ConnectionEpoch)| {
+            self.get(partition, identity, *epoch).is_some()
+        };
+        sessions.iter().map(held).collect()
+    }
+
+    /// Forgets a session that is over.
+    pub(crate) fn remove(&self, slot: &EdgeSession) {
+        if let Some(mut sessions) = self.by_partition.get_mut(&slot.partition) {
+            let held = sessions.get(&slot.identity);
+            if held.is_some_and(|held| held.epoch == slot.epoch) {
+                sessions.remove(&slot.identity);
+            }
+        }
+    }
+
+    /// Ends a session by order of its partition's leader. False when it is not here (yet).
+    pub(crate) fn close(
+        &self,
+        partition: PartitionId,
+        identity: &Identity,
+        epoch: ConnectionEpoch,
+        reason: CloseReason,
+    ) -> bool {
+        let sessions = self.by_partition.get(&partition);
+        match sessions.as_ref().and_then(|held| held.get(identity)) {
+            // A newer session here means that the one in question has ended.
+            Some(slot) if slot.epoch > epoch => true,
+            Some(slot) if slot.epoch == epoch => {
+                slot.close(reason);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// The sessions whose devices live in a partition.
+    pub(crate) fn of(&self, partition: PartitionId) -> Vec<Arc<EdgeSession>> {
+        let sessions = self.by_partition.get(&partition);
+        sessions.map_or_else(Vec::new, |held| held.values().cloned().collect())
+    }
+
+    /// Whether there is any of them.
+    pub(crate) fn has_any_of(&self, partition: PartitionId) -> bool {
+        let sessions = self.by_partition.get(&partition);
+        sessions.is_some_and(|held| !held.is_empty())
+    }
+
+    /// How many there are.
+    pub fn len(&self) -> usize {
+        self.by_partition.iter().map(|held| held.len()).sum()
+    }
+
+    /// Whether there is none.
+    pub fn is_empty(&self) -> bool {
+        self.by_partition.iter().all(|held| held.is_empty())
+    }
+
+    /// Ends every session whose credential ran out: a token's after `grace`, a certificate's at once.
+    pub(crate) fn expire(&self, now: Timestamp, grace: Duration) {
+        self.for_each(|slot| {
+            let Some((expires_at, kind)) = slot.expiry() else {
+                return;
+            };
+            let (ends_at, reason) = match kind {
+                AuthKind::Sas => (expires_at.saturating_add(grace), CloseReason::TokenExpired),
+                AuthKind::X509 => (expires_at, CloseReason::CertificateExpired),
+            };
+            if ends_at <= now {
+                slot.close(reason);
+            }
+        });
+    }
+
+    /// Ends all sessions: the node stops.
+    pub fn close_all(&self, reason: CloseReason) {
+        self.for_each(|slot| slot.close(reason));
+    }
+
+    fn for_each(&self, act: impl Fn(&EdgeSession)) {
+        for held in &self.by_partition {
+            held.values().for_each(|slot| act(slot));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+    use crate::node::session::tests::slot;
+
+    #[test]
+    fn the_newest_session_of_an_identity_stays_whatever_order_they_come_in() {
+        let epochs = [1, 2, 3];
+        for first in epochs {
+            for second in epochs.into_iter().filter(|epoch| *epoch != first) {
+                let third = 6 - first - second;
+                let sessions = Sessions::default();
+                let slots = [first, second, third].map(|epoch| slot("d", 0, epoch));
+                slots.iter().for_each(|slot| sessions.insert(slot.clone()));
+                for slot in slots {
+                    let held = sessions.get(slot.partition, &slot.identity, slot.epoch);
+                    assert_eq!(held.is_some(), slot.epoch.get() == 3);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn connects_that_cross_leave_the_newest_session() {
+        const ROUNDS: u64 = 20_000;
+        let (sessions, turn, lost) = (Sessions::default(), Barrier::new(2), AtomicU32::new(0));
+        // In every round one connect is newer than the session that is there, and one is older.
+        let connect = |first: u64| {
+            for round in 0..ROUNDS {
+                turn.wait();
+                sessions.insert(slot("d", 0, first + 2 * round));
+                turn.wait();
+                let newest = slot("d", 0, 4 + 2 * round);
+                let held = sessions.get(newest.partition, &newest.identity, newest.epoch);
+                lost.fetch_add(u32::from(held.is_none()), Ordering::Relaxed);
+            }
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| connect(1));
+            connect(4);
+        });
+        assert_eq!(lost.into_inner(), 0, "live sessions that their node forgot");
+    }
+
+    #[test]
+    fn sessions_are_told_apart_by_partition() {
+        let sessions = Sessions::default();
+        let (one, other) = (slot("a", 0, 1), slot("b", 1, 1));
+        sessions.insert(Arc::clone(&one));
+        sessions.insert(Arc::clone(&other));
+        assert_eq!((sessions.len(), sessions.of(PartitionId(1)).len()), (2, 1));
+        sessions.remove(&other);
+        assert!(sessions.has_any_of(PartitionId(0)) && !sessions.has_any_of(PartitionId(1)));
+        assert!(sessions.close(
+            PartitionId(0),
+            &one.identity,
+            one.epoch,
+            CloseReason::Shutdown
+        ));
+        assert!(!sessions.close(
+            PartitionId(1),
+            &other.identity,
+            other.epoch,
+            CloseReason::Shutdown
+        ));
+        assert_eq!(one.close_reason(), Some(CloseReason::Shutdown));
+    }
+}

@@ -1,0 +1,133 @@
+//! The recent troubles of devices, kept for diagnosis.
+//!
+//! ```text
+//!  edge:   connection, message or request refused ─┐
+//!  leader: session taken over by another client ───┴► this node's ledgers ◄── every node is asked ◄── HubClient
+//! ```
+//!
+//! A node keeps its own observations in memory, for a day. The ledgers are bounded and drop their
+//! oldest entries, so that guessing ids or keys cannot make them grow.
+
+pub(crate) mod ledger;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roost_model::{ErrorCode, Identity, Timestamp};
+
+use super::{Context, ServeAtNode};
+use crate::wire::reply::ReplyPort;
+use crate::wire::trouble::{ReadTroubles, SHARED, Trouble, TroubleKind};
+use ledger::{Incident, Ledger};
+
+/// Identities whose troubles a node keeps.
+const KNOWN: usize = 4096;
+/// The same limit for ids that were refused without a look into the registry.
+const CLAIMED: usize = 256;
+
+/// The troubles that this node has seen.
+#[derive(Debug)]
+pub(crate) struct Troubles {
+    refusals: Mutex<Ledger>,
+    claims: Mutex<Ledger>,
+    takeovers: Mutex<Ledger>,
+}
+
+// === impl Troubles ===
+
+impl Default for Troubles {
+    fn default() -> Troubles {
+        Troubles {
+            refusals: Mutex::new(Ledger::new(KNOWN)),
+            claims: Mutex::new(Ledger::new(CLAIMED)),
+            takeovers: Mutex::new(Ledger::new(KNOWN)),
+        }
+    }
+}
+
+impl Troubles {
+    /// Records a refusal, unless the identity does not exist, its session is over, or the error is
+    /// transient.
+    pub(crate) fn refused(&self, identity: &Identity, incident: Incident<'_>, now: Timestamp) {
+        let code = incident.code;
+        let is_none = matches!(
+            code,
+            ErrorCode::DeviceNotFound
+                | ErrorCode::ModuleNotFound
+                | ErrorCode::ConnectionForcefullyClosedOnNewConnection
+        );
+        if !is_none && !code.is_transient() {
+            self.refusals.lock().note(identity, incident, now);
+        }
+    }
+
+    /// Records a refusal under a claimed identity, which may not exist.
+    pub(crate) fn claim_refused(
+        &self,
+        identity: &Identity,
+        incident: Incident<'_>,
+        now: Timestamp,
+    ) {
+        self.claims.lock().note(identity, incident, now);
+    }
+
+    /// Gives the last refusal for this reason the name that it has in the log.
+    pub(crate) fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
+        self.refusals.lock().name(identity, code, tracking_id);
+    }
+
+    /// Notes that a client took the identity's session from another one, and says so in the log when it is a habit.
+    pub(crate) fn taken_over(&self, identity: &Identity, now: Timestamp) {
+        let incident = Incident {
+            kind: TroubleKind::TakenOver,
+            code: ErrorCode::ConnectionForcefullyClosedOnNewConnection,
+            reason: "another client connected with its identity",
+            tracking_id: None,
+        };
+        let count = {
+            let mut takeovers = self.takeovers.lock();
+            takeovers.note(identity, incident, now);
+            takeovers.due_for_warning(identity, SHARED, now)
+        };
+        if let Some(count) = count {
+            tracing::warn!(
+                %identity,
+                "taken over {count} times in the last minute: two clients use this identity"
+            );
+        }
+    }
+
+    /// The troubles of an identity at this node.
+    pub(crate) fn of(&self, identity: &Identity, now: Timestamp) -> Vec<Trouble> {
+        [&self.refusals, &self.claims, &self.takeovers]
+            .into_iter()
+            .flat_map(|ledger| ledger.lock().of(identity, now))
+            .collect()
+    }
+}
+
+/// Merges an identity's troubles from several nodes, the latest first. A few takeovers are left
+/// out.
+pub(crate) fn merge_troubles(all: impl IntoIterator<Item = Trouble>) -> Vec<Trouble> {
+    let mut merged: Vec<Trouble> = Vec::new();
+    for trouble in all {
+        let same = |one: &&mut Trouble| one.kind == trouble.kind && one.code == trouble.code;
+        match merged.iter_mut().find(same) {
+            Some(known) => known.merge(trouble),
+            None => merged.push(trouble),
+        }
+    }
+    merged.retain(|one| one.kind != TroubleKind::TakenOver || one.is_shared_identity());
+    merged.sort_by_key(|one| std::cmp::Reverse(one.last_at));
+    merged
+}
+
+impl ServeAtNode for ReadTroubles {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let now = context.cluster.clock().now();
+        reply.send(context.troubles.of(&self.identity, now));
+    }
+}
+
+#[cfg(test)]
+mod tests;

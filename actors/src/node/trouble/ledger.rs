@@ -1,0 +1,222 @@
+//! Incidents by identity, as many as there is room for.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use roost_model::{ErrorCode, Identity, Timestamp};
+
+use crate::wire::trouble::{Trouble, TroubleKind};
+
+/// Reasons that are kept for an identity.
+const REASONS: usize = 4;
+/// Characters of a reason, and of a tracking id.
+const TEXT: usize = 240;
+/// After this time without an incident, the count restarts.
+const PAUSE: Duration = Duration::from_secs(60 * 60);
+/// How long an incident is told of.
+const KEPT: Duration = Duration::from_secs(24 * 60 * 60);
+/// The shortest time between two log lines about one identity.
+const BETWEEN_LINES: Duration = Duration::from_secs(10 * 60);
+/// A minute is counted in this many buckets of ten seconds.
+const PARTS: usize = 6;
+const PART_MS: u64 = 10_000;
+
+/// Something that happened once.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Incident<'a> {
+    pub(crate) kind: TroubleKind,
+    pub(crate) code: ErrorCode,
+    pub(crate) reason: &'a str,
+    pub(crate) tracking_id: Option<&'a str>,
+}
+
+/// The incidents of up to `most` identities.
+#[derive(Debug)]
+pub(super) struct Ledger {
+    most: usize,
+    by_identity: HashMap<Identity, Vec<Entry>>,
+}
+
+/// Incidents of one kind for one reason.
+#[derive(Debug)]
+struct Entry {
+    trouble: Trouble,
+    /// How often in each of the last parts of a minute; the one that `now` is in stands at its number modulo [`PARTS`].
+    recent: [u32; PARTS],
+    /// When the log was last told.
+    warned_at: Timestamp,
+}
+
+// === impl Ledger ===
+
+impl Ledger {
+    pub(super) fn new(most: usize) -> Ledger {
+        Ledger {
+            most,
+            by_identity: HashMap::new(),
+        }
+    }
+
+    pub(super) fn note(&mut self, identity: &Identity, incident: Incident<'_>, now: Timestamp) {
+        if !self.by_identity.contains_key(identity) {
+            self.make_room(now);
+        }
+        let entries = self.by_identity.entry(identity.clone()).or_default();
+        let known = entries
+            .iter_mut()
+            .find(|entry| entry.is_of(incident) && !entry.is_older(PAUSE, now));
+        match known {
+            Some(entry) => entry.note(incident, now),
+            None => {
+                entries.retain(|entry| !entry.is_of(incident));
+                if entries.len() >= REASONS
+                    && let Some(oldest) = (0..entries.len()).min_by_key(|at| entries[*at].last_at())
+                {
+                    entries.remove(oldest);
+                }
+                entries.push(Entry::new(incident, now));
+            }
+        }
+    }
+
+    pub(super) fn name(&mut self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
+        let entries = self.by_identity.get_mut(identity).into_iter().flatten();
+        let of_code = entries.filter(|entry| entry.trouble.code == code.number());
+        if let Some(entry) = of_code.max_by_key(|entry| entry.last_at()) {
+            entry.trouble.tracking_id = Some(shortened(tracking_id));
+        }
+    }
+
+    /// The count of the last minute, if it has reached `often` and no warning was logged lately.
+    pub(super) fn due_for_warning(
+        &mut self,
+        identity: &Identity,
+        often: u32,
+        now: Timestamp,
+    ) -> Option<u32> {
+        let entries = self.by_identity.get_mut(identity)?;
+        let entry = entries.iter_mut().max_by_key(|entry| entry.last_at())?;
+        let count = entry.last_minute(now);
+        let quiet = now.since(entry.warned_at) >= BETWEEN_LINES;
+        (count >= often && quiet).then(|| {
+            entry.warned_at = now;
+            count
+        })
+    }
+
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.by_identity.len()
+    }
+
+    pub(super) fn of(&self, identity: &Identity, now: Timestamp) -> Vec<Trouble> {
+        let entries = self.by_identity.get(identity).into_iter().flatten();
+        entries
+            .filter(|entry| !entry.is_older(KEPT, now))
+            .map(|entry| Trouble {
+                last_minute: entry.last_minute(now),
+                ..entry.trouble.clone()
+            })
+            .collect()
+    }
+
+    /// Drops expired entries or, if there are none, the older half.
+    fn make_room(&mut self, now: Timestamp) {
+        if self.by_identity.len() < self.most {
+            return;
+        }
+        self.by_identity
+            .retain(|_, entries| entries.iter().any(|entry| !entry.is_older(KEPT, now)));
+        if self.by_identity.len() < self.most {
+            return;
+        }
+        let latest = |entries: &[Entry]| entries.iter().map(Entry::last_at).max();
+        let mut times: Vec<_> = self.by_identity.values().map(|one| latest(one)).collect();
+        let middle = times.len() / 2;
+        let (_, median, _) = times.select_nth_unstable(middle);
+        let (median, mut surplus) = (*median, middle.max(1));
+        self.by_identity.retain(|_, entries| {
+            let goes = surplus > 0 && latest(entries) <= median;
+            surplus -= usize::from(goes);
+            !goes
+        });
+    }
+}
+
+// === impl Entry ===
+
+impl Entry {
+    fn new(incident: Incident<'_>, now: Timestamp) -> Entry {
+        let mut entry = Entry {
+            trouble: Trouble {
+                kind: incident.kind,
+                code: incident.code.number(),
+                reason: String::new(),
+                count: 0,
+                last_minute: 0,
+                first_at: now,
+                last_at: now,
+                tracking_id: None,
+            },
+            recent: [0; PARTS],
+            warned_at: Timestamp(0),
+        };
+        entry.note(incident, now);
+        entry
+    }
+
+    fn is_of(&self, incident: Incident<'_>) -> bool {
+        self.trouble.kind == incident.kind && self.trouble.code == incident.code.number()
+    }
+
+    fn last_at(&self) -> Timestamp {
+        self.trouble.last_at
+    }
+
+    fn is_older(&self, than: Duration, now: Timestamp) -> bool {
+        now.since(self.last_at()) > than
+    }
+
+    fn note(&mut self, incident: Incident<'_>, now: Timestamp) {
+        self.pass_to(now);
+        let at = part(now) as usize % PARTS;
+        self.recent[at] = self.recent[at].saturating_add(1);
+        let trouble = &mut self.trouble;
+        trouble.count = trouble.count.saturating_add(1);
+        if trouble.reason != incident.reason {
+            trouble.reason = shortened(incident.reason);
+        }
+        trouble.tracking_id = incident.tracking_id.map(shortened);
+        trouble.last_at = trouble.last_at.max(now);
+    }
+
+    /// Empties the parts of a minute that have come since the last incident.
+    fn pass_to(&mut self, now: Timestamp) {
+        let (last, now) = (part(self.last_at()), part(now));
+        for passed in (last + 1..=now).rev().take(PARTS) {
+            self.recent[passed as usize % PARTS] = 0;
+        }
+    }
+
+    fn last_minute(&self, now: Timestamp) -> u32 {
+        let (last, now) = (part(self.last_at()), part(now));
+        let gone = now.saturating_sub(last);
+        let kept = (PARTS as u64).saturating_sub(gone);
+        (0..kept)
+            .filter_map(|back| last.checked_sub(back))
+            .map(|part| self.recent[part as usize % PARTS])
+            .fold(0, u32::saturating_add)
+    }
+}
+
+/// Parts of a minute since the Unix epoch.
+fn part(at: Timestamp) -> u64 {
+    at.as_millis() / PART_MS
+}
+
+/// Cuts a text and removes control characters: it may come from a client, and is shown on
+/// terminals.
+fn shortened(text: &str) -> String {
+    let visible = |char: char| if char.is_control() { ' ' } else { char };
+    text.chars().take(TEXT).map(visible).collect()
+}

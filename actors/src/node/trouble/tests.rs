@@ -1,0 +1,150 @@
+use std::time::Duration;
+
+use super::*;
+
+const NOON: Timestamp = Timestamp(1_800_000_000_000);
+
+fn identity(id: &str) -> Identity {
+    id.parse().unwrap()
+}
+
+fn after(seconds: u64) -> Timestamp {
+    NOON.saturating_add(Duration::from_secs(seconds))
+}
+
+fn wrong_key(reason: &str) -> Incident<'_> {
+    Incident {
+        kind: TroubleKind::ConnectionRefused,
+        code: ErrorCode::IotHubUnauthorized,
+        reason,
+        tracking_id: None,
+    }
+}
+
+#[test]
+fn a_refusal_is_told_with_its_number_its_times_and_its_last_reason() {
+    let (troubles, device) = (Troubles::default(), identity("d"));
+    troubles.refused(&device, wrong_key("one"), after(0));
+    troubles.refused(&device, wrong_key("one"), after(50));
+    troubles.refused(&device, wrong_key("other"), after(70));
+    troubles.name_refusal(&device, ErrorCode::IotHubUnauthorized, "t-1");
+    troubles.name_refusal(&device, ErrorCode::MessageTooLarge, "t-2");
+    let told = Trouble {
+        kind: TroubleKind::ConnectionRefused,
+        code: 401_003,
+        reason: "other".into(),
+        count: 3,
+        last_minute: 2,
+        first_at: after(0),
+        last_at: after(70),
+        tracking_id: Some("t-1".into()),
+    };
+    assert_eq!(troubles.of(&device, after(75)), [told]);
+    let later = troubles.of(&device, after(600));
+    assert_eq!((later[0].count, later[0].last_minute), (3, 0));
+    assert!(
+        troubles.of(&device, after(90_000)).is_empty(),
+        "a day later"
+    );
+    assert!(troubles.of(&identity("e"), after(75)).is_empty());
+    // After a pause it is another story.
+    troubles.refused(&device, wrong_key("again"), after(4_000));
+    let anew = &troubles.of(&device, after(4_000))[0];
+    assert_eq!((anew.count, anew.first_at), (1, after(4_000)));
+}
+
+#[test]
+fn a_refusal_that_is_no_fault_of_a_device_is_not_kept() {
+    let (troubles, device) = (Troubles::default(), identity("d"));
+    for code in [
+        ErrorCode::DeviceNotFound,
+        ErrorCode::ModuleNotFound,
+        ErrorCode::ServiceUnavailable,
+    ] {
+        let incident = Incident {
+            code,
+            ..wrong_key("no")
+        };
+        troubles.refused(&device, incident, NOON);
+    }
+    assert!(troubles.of(&device, NOON).is_empty());
+}
+
+#[test]
+fn two_clients_with_one_identity_are_told_apart_from_one_that_reconnects() {
+    let (troubles, device) = (Troubles::default(), identity("d"));
+    let seen = |now| merge_troubles(troubles.of(&device, now));
+    for second in 0..4 {
+        troubles.taken_over(&device, after(second));
+    }
+    assert!(seen(after(4)).is_empty());
+    for second in 4..30 {
+        troubles.taken_over(&device, after(second));
+    }
+    let told = &seen(after(30))[0];
+    assert_eq!((told.count, told.last_minute), (30, 30));
+    assert!(told.is_shared_identity());
+}
+
+#[test]
+fn troubles_of_several_nodes_are_merged() {
+    let device = identity("d");
+    let nodes = [Troubles::default(), Troubles::default()];
+    for (node, second) in [(0, 3), (1, 8), (1, 9)] {
+        let reason = format!("at {second}");
+        nodes[node].refused(&device, wrong_key(&reason), after(second));
+    }
+    let claim = Incident {
+        code: ErrorCode::IotHubNotFound,
+        ..wrong_key("no such hub")
+    };
+    nodes[0].claim_refused(&device, claim, after(5));
+    let all = merge_troubles(nodes.iter().flat_map(|node| node.of(&device, after(9))));
+    let told: Vec<_> = all
+        .iter()
+        .map(|one| (one.reason.as_str(), one.count, one.first_at))
+        .collect();
+    assert_eq!(told, [("at 9", 3, after(3)), ("no such hub", 1, after(5))]);
+}
+
+#[test]
+fn guessing_ids_and_reasons_makes_nothing_grow() {
+    let troubles = Troubles::default();
+    for number in 0..3 * KNOWN as u64 {
+        let stranger = identity(&format!("d{number}"));
+        let long = "x".repeat(10_000);
+        troubles.refused(&stranger, wrong_key(&long), after(number));
+        troubles.claim_refused(&stranger, wrong_key(&long), after(number));
+    }
+    assert!(troubles.refusals.lock().len() <= KNOWN);
+    assert!(troubles.claims.lock().len() <= CLAIMED);
+    let last = identity(&format!("d{}", 3 * KNOWN - 1));
+    let told = troubles.of(&last, after(3 * KNOWN as u64));
+    assert_eq!(told.len(), 2, "the newest are kept");
+    assert!(told.iter().all(|one| one.reason.len() < 1_000));
+    let codes = ErrorCode::ALL.iter().copied();
+    for code in codes.filter(|code| !code.is_transient()) {
+        let incident = Incident {
+            code,
+            ..wrong_key("no")
+        };
+        troubles.refused(&last, incident, NOON);
+    }
+    assert!(troubles.of(&last, NOON).len() < 10);
+}
+
+#[test]
+fn the_log_hears_of_a_shared_identity_now_and_then() {
+    let mut ledger = Ledger::new(4);
+    let device = identity("d");
+    let mut lines = 0;
+    for second in 0..1_300 {
+        ledger.note(&device, wrong_key("again"), after(second));
+        lines += u32::from(
+            ledger
+                .due_for_warning(&device, SHARED, after(second))
+                .is_some(),
+        );
+    }
+    assert_eq!(lines, 3, "at once, and every ten minutes");
+}

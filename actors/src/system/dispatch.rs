@@ -1,0 +1,180 @@
+//! Brings calls and streams to the part of this node that serves them. Nothing here blocks.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use roost_cluster::rpc::Stream;
+use roost_cluster::{Reply, Service};
+use roost_model::{NodeId, PartitionId};
+
+use crate::leader::device::ServeAtDevice;
+use crate::leader::partition::PartitionMessage;
+use crate::leader::telemetry::serve_append_stream;
+use crate::leader::term::LedPartitions;
+use crate::leader::{Leadership, ServeAtLeader};
+use crate::node::export::serve_export;
+use crate::node::{Context, Dispatch, ServeAtNode};
+use crate::wire::Call;
+use crate::wire::error::Refused;
+use crate::wire::reply::ReplyPort;
+use crate::wire::request::{AtDeviceActor, AtLeader, AtNode, AtPartitionActor, Route};
+use crate::wire::session::{CloseReason, ConfirmSessions};
+use crate::wire::stream::StreamPurpose;
+
+/// How long a request waits at a node that was elected and does not lead yet.
+const TERM_START_WAIT: Duration = Duration::from_millis(200);
+
+/// Receives the calls and streams of other nodes.
+pub(super) struct NodeService {
+    /// Weak, because the context's hub holds this service.
+    pub(super) context: Weak<Context>,
+    pub(super) led: Arc<LedPartitions>,
+}
+
+/// Dispatches decoded calls, and those that this node makes to itself.
+pub(super) struct Dispatcher(pub(super) Arc<LedPartitions>);
+
+struct Router<'a> {
+    context: &'a Arc<Context>,
+    led: &'a Arc<LedPartitions>,
+}
+
+impl Service for NodeService {
+    fn call(&self, _from: NodeId, payload: Bytes, reply: Reply) {
+        // The call of a deleted hub is dropped, and its reply port answers.
+        if let Some(call) = Call::decode(&payload, reply)
+            && let Some(context) = self.context.upgrade()
+        {
+            context.dispatcher.dispatch(&context, call);
+        }
+    }
+
+    fn stream(&self, _from: NodeId, header: Bytes, stream: Stream) {
+        let (Some(context), Some((partition, purpose))) =
+            (self.context.upgrade(), StreamPurpose::from_header(&header))
+        else {
+            return;
+        };
+        match purpose {
+            StreamPurpose::Append => {
+                context.spawn(serve_append_stream(self.led.get(partition), stream))
+            }
+            StreamPurpose::Export { after } => {
+                context.spawn(serve_export(Arc::clone(&context), partition, after, stream))
+            }
+        }
+    }
+}
+
+impl Dispatch for Dispatcher {
+    fn dispatch(&self, context: &Arc<Context>, call: Call) {
+        call.dispatch(&Router {
+            context,
+            led: &self.0,
+        });
+    }
+}
+
+/// Leaves out the led partitions, whose contexts hold this dispatcher.
+impl std::fmt::Debug for Dispatcher {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Dispatcher")
+    }
+}
+
+impl<R: ServeAtNode> Route<R, AtNode> for Router<'_> {
+    fn route(&self, (): (), request: R, reply: ReplyPort<R::Answer>) {
+        request.serve(self.context, reply);
+    }
+}
+
+impl<R: ServeAtLeader> Route<R, AtLeader> for Router<'_> {
+    fn route(&self, partition: PartitionId, request: R, reply: ReplyPort<R::Answer>) {
+        self.with_leadership(partition, reply, |leadership, reply| {
+            let runtime = leadership.context.runtime.clone();
+            runtime.spawn(async move { reply.send_result(request.serve(&leadership).await) });
+        });
+    }
+}
+
+impl<R: ServeAtDevice> Route<R, AtDeviceActor> for Router<'_> {
+    fn route(&self, partition: PartitionId, request: R, reply: ReplyPort<R::Answer>) {
+        self.cast_to_actor(partition, reply, |reply| {
+            let identity = request.identity().clone();
+            PartitionMessage::ForDevice(identity, Box::new(|device| request.serve(device, reply)))
+        });
+    }
+}
+
+impl Route<ConfirmSessions, AtPartitionActor> for Router<'_> {
+    fn route(
+        &self,
+        partition: PartitionId,
+        request: ConfirmSessions,
+        reply: ReplyPort<Vec<Option<CloseReason>>>,
+    ) {
+        self.cast_to_actor(partition, reply, |reply| {
+            PartitionMessage::Confirm(request, reply)
+        });
+    }
+}
+
+impl Router<'_> {
+    fn cast_to_actor<A: 'static>(
+        &self,
+        partition: PartitionId,
+        reply: ReplyPort<A>,
+        message: impl FnOnce(ReplyPort<A>) -> PartitionMessage + Send + 'static,
+    ) {
+        self.with_leadership(partition, reply, |leadership, reply| {
+            // Requests to actors end in a write, and sessions must be confirmed to the next leader.
+            if leadership.is_handed_over() {
+                return reply.refuse(Refused::NotLeader(None));
+            }
+            leadership.cast(message(reply));
+        });
+    }
+
+    /// Calls `serve` if this node leads the partition or is about to; refuses otherwise.
+    fn with_leadership<A: 'static>(
+        &self,
+        partition: PartitionId,
+        reply: ReplyPort<A>,
+        serve: impl FnOnce(Leadership, ReplyPort<A>) + Send + 'static,
+    ) {
+        match self.led.get(partition) {
+            Some(leadership) => serve(leadership, reply),
+            None => self.await_term(
+                partition,
+                Box::new(|begun| match begun {
+                    Ok(leadership) => serve(leadership, reply),
+                    Err(refused) => reply.refuse(refused),
+                }),
+            ),
+        }
+    }
+
+    /// Waits a moment for the term of an elected replica: a refused caller would ask again later than necessary.
+    fn await_term(
+        &self,
+        partition: PartitionId,
+        then: Box<dyn FnOnce(Result<Leadership, Refused>) + Send>,
+    ) {
+        let replica = self.context.hub.partition(partition);
+        if !replica.is_some_and(|replica| replica.is_elected()) {
+            return then(Err(not_leader(self.context, partition)));
+        }
+        let (context, led) = (Arc::clone(self.context), Arc::clone(self.led));
+        self.context.runtime.spawn(async move {
+            let begun = tokio::time::timeout(TERM_START_WAIT, led.wait_for(partition)).await;
+            then(begun.map_err(|_| not_leader(&context, partition)));
+        });
+    }
+}
+
+/// The refusal that names the leader, if this node knows it.
+fn not_leader(context: &Context, partition: PartitionId) -> Refused {
+    let leader = context.hub.route(partition);
+    Refused::NotLeader(leader.filter(|node| *node != context.cluster.me()))
+}

@@ -1,0 +1,142 @@
+//! Errors: as nodes send them to each other, and as callers get them.
+
+use bincode::{Decode, Encode};
+use roost_cluster::ProposeError;
+use roost_model::{ErrorCode, Identity, NodeId};
+use roost_partition::{PartitionError, Rejection};
+
+/// Why a service call failed: the service's code for it, and a sentence.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct HubError {
+    code: ErrorCode,
+    reason: String,
+}
+
+/// Why the leader did not do it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Refused {
+    /// The request may be sent again: to the named node, or after a new lookup of the leader.
+    NotLeader(Option<NodeId>),
+    /// The request may or may not have been executed.
+    Unknown,
+    /// A rule of the service says no.
+    Rejected { code: u32, reason: String },
+}
+
+/// Why one of many things was not done.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ItemFailure {
+    pub(crate) code: u32,
+    pub(crate) reason: String,
+}
+
+impl HubError {
+    pub(crate) fn new(code: ErrorCode, reason: impl Into<String>) -> HubError {
+        HubError {
+            code,
+            reason: reason.into(),
+        }
+    }
+
+    pub(crate) fn deleted() -> HubError {
+        HubError::new(ErrorCode::IotHubNotFound, "the hub was deleted")
+    }
+
+    pub(crate) fn unavailable(reason: &str) -> HubError {
+        HubError::new(ErrorCode::ServiceUnavailable, reason)
+    }
+
+    /// The service's error code.
+    pub fn code(&self) -> ErrorCode {
+        self.code
+    }
+
+    /// Whether trying again later makes sense.
+    pub fn is_transient(&self) -> bool {
+        self.code == ErrorCode::ServiceUnavailable
+    }
+}
+
+impl From<Refused> for HubError {
+    fn from(refused: Refused) -> HubError {
+        match refused {
+            Refused::NotLeader(_) => HubError::new(
+                ErrorCode::ServiceUnavailable,
+                "the partition has no leader now",
+            ),
+            Refused::Unknown => HubError::new(
+                ErrorCode::ServiceUnavailable,
+                "the partition's leader changed; the operation may or may not have been done",
+            ),
+            Refused::Rejected { code, reason } => HubError::new(
+                ErrorCode::from_number(code).unwrap_or(ErrorCode::ServerError),
+                reason,
+            ),
+        }
+    }
+}
+
+impl From<ItemFailure> for HubError {
+    fn from(failure: ItemFailure) -> HubError {
+        let code = ErrorCode::from_number(failure.code).unwrap_or(ErrorCode::ServerError);
+        HubError::new(code, failure.reason)
+    }
+}
+
+impl Refused {
+    pub(crate) fn rejected(code: ErrorCode, reason: impl Into<String>) -> Refused {
+        Refused::Rejected {
+            code: code.number(),
+            reason: reason.into(),
+        }
+    }
+}
+
+impl From<Rejection> for Refused {
+    fn from(rejection: Rejection) -> Refused {
+        Refused::rejected(rejection.code(), rejection.to_string())
+    }
+}
+
+impl From<ProposeError> for Refused {
+    fn from(error: ProposeError) -> Refused {
+        match error {
+            ProposeError::NotLeader { leader } => Refused::NotLeader(leader),
+            ProposeError::Unknown => Refused::Unknown,
+            ProposeError::Stopped => Refused::NotLeader(None::<NodeId>),
+        }
+    }
+}
+
+impl From<HubError> for Refused {
+    fn from(error: HubError) -> Refused {
+        Refused::rejected(error.code, error.reason)
+    }
+}
+
+impl From<Rejection> for ItemFailure {
+    fn from(rejection: Rejection) -> ItemFailure {
+        ItemFailure {
+            code: rejection.code().number(),
+            reason: rejection.to_string(),
+        }
+    }
+}
+
+/// 404001 or 404010.
+pub(crate) fn not_found(identity: &Identity) -> Refused {
+    use ErrorCode::{DeviceNotFound, ModuleNotFound};
+    let code = if identity.is_module() {
+        ModuleNotFound
+    } else {
+        DeviceNotFound
+    };
+    Refused::rejected(code, format!("{identity} is not registered"))
+}
+
+/// Logs a storage error and turns it into 500001.
+pub(crate) fn damaged(error: PartitionError) -> Refused {
+    tracing::error!(%error, "a partition cannot be read");
+    Refused::rejected(ErrorCode::ServerError, "the partition cannot be read")
+}

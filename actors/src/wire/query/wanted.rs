@@ -1,0 +1,70 @@
+//! Whether anybody still waits for an answer.
+
+use std::sync::{Arc, Weak};
+
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
+
+/// Held by the caller; dropping it cancels the work.
+#[derive(Debug, Default)]
+pub(crate) struct Interest(Arc<()>);
+
+/// The worker's side of an [`Interest`]. It is not encoded: a request from another node counts as
+/// wanted until its time is over.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Wanted(Option<Weak<()>>);
+
+// === impl Interest ===
+
+impl Interest {
+    pub(crate) fn wanted(&self) -> Wanted {
+        Wanted(Some(Arc::downgrade(&self.0)))
+    }
+}
+
+// === impl Wanted ===
+
+impl Wanted {
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.0.as_ref().is_none_or(|held| held.strong_count() > 0)
+    }
+}
+
+impl bincode::Encode for Wanted {
+    fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
+        Ok(())
+    }
+}
+
+impl<Context> bincode::Decode<Context> for Wanted {
+    fn decode<D: Decoder<Context = Context>>(_: &mut D) -> Result<Self, DecodeError> {
+        Ok(Wanted::default())
+    }
+}
+
+bincode::impl_borrow_decode!(Wanted);
+
+#[cfg(test)]
+mod tests {
+    use roost_model::codec;
+
+    use super::*;
+
+    #[test]
+    fn work_is_wanted_as_long_as_somebody_waits() {
+        let interest = Interest::default();
+        let wanted = interest.wanted();
+        assert!(wanted.is_wanted() && wanted.clone().is_wanted());
+        drop(interest);
+        assert!(!wanted.is_wanted());
+    }
+
+    #[test]
+    fn messages_say_nothing_of_it() {
+        let gone = Interest::default().wanted();
+        assert_eq!(codec::encode(1, &gone), codec::encode(1, &()));
+        let (_, received) = codec::decode::<Wanted>(1, &codec::encode(1, &gone)).unwrap();
+        assert!(received.is_wanted());
+    }
+}

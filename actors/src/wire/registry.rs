@@ -1,0 +1,251 @@
+//! Requests to the identity registry.
+
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+use roost_model::twin::{SectionChange, TwinUpdate};
+use roost_model::{
+    AuthMethod, Authentication, DeviceId, Ending, Identity, IdentityRecord, NodeId, Precondition,
+    Status, Timestamp,
+};
+use roost_partition::{PutMode, WhichKey};
+
+/// Creates an identity.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RegisterIdentity {
+    pub(crate) draft: IdentityDraft,
+}
+
+/// Updates an identity. The sessions that this revokes are closed before the answer.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ChangeIdentity {
+    pub(crate) draft: IdentityDraft,
+    pub(crate) precondition: Precondition,
+}
+
+/// Deletes an identity, and a device's modules with it. Their sessions are closed before the answer.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RemoveIdentity {
+    pub(crate) identity: Identity,
+    pub(crate) precondition: Precondition,
+}
+
+/// Reads an identity.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadIdentity {
+    pub(crate) identity: Identity,
+}
+
+/// Lists a partition's devices by id.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListDevices {
+    pub(crate) after: Option<DeviceId>,
+    pub(crate) limit: u32,
+}
+
+/// Lists a device's modules.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListModules {
+    pub(crate) device: Identity,
+}
+
+/// Counts a partition's identities.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadStatistics;
+
+/// Runs operations in order, in one log entry. The answer lists those that failed, by index.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ApplyBulk {
+    pub(crate) operations: Arc<Vec<BulkOperation>>,
+}
+
+/// Regenerates or swaps keys. The answer has one entry for each identity, in order.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReplaceKeys {
+    pub(crate) identities: Vec<Identity>,
+    pub(crate) which: WhichKey,
+}
+
+/// Reads an identity's connection state.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadConnection {
+    pub(crate) identity: Identity,
+}
+
+/// The wanted state of an identity.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+pub struct IdentityDraft {
+    /// Which device or module.
+    pub identity: Identity,
+    /// Whether it may connect; modules are always enabled.
+    pub status: Status,
+    /// Free text, at most 128 characters.
+    pub status_reason: Option<String>,
+    /// How it proves itself. None: on create, keys are generated; on update, as it was.
+    pub authentication: Option<Authentication>,
+    /// Whether it is an Edge device.
+    pub iot_edge: bool,
+    /// The scope of its parent, for a leaf; given by the hub for an Edge device.
+    pub device_scope: Option<String>,
+    /// The scope of an Edge device's parent; ignored for a leaf.
+    pub parent_scopes: Vec<String>,
+    /// The manager of a module.
+    pub managed_by: Option<String>,
+}
+
+/// An identity as the registry shows it.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+pub struct IdentityView {
+    /// The stored record.
+    pub record: IdentityRecord,
+    /// Whether it has a session.
+    pub connected: bool,
+    /// Messages that wait for it.
+    pub cloud_to_device_message_count: u32,
+}
+
+/// Counts over the registry.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RegistryStatistics {
+    /// Devices, modules not counted.
+    pub total_devices: u64,
+    /// Devices that may connect.
+    pub enabled_devices: u64,
+    /// Devices that may not.
+    pub disabled_devices: u64,
+    /// Devices with a session.
+    pub connected_devices: u64,
+    /// Modules of all devices.
+    pub total_modules: u64,
+}
+
+/// An identity's connection, exactly as the log has it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ConnectionView {
+    /// Since when it is as it is; [`Timestamp::NEVER`] when it was never connected.
+    pub changed_at: Timestamp,
+    /// The last connect or message over MQTT.
+    pub last_activity_at: Timestamp,
+    /// The connection that there is.
+    pub session: Option<SessionView>,
+    /// How the last one ended that was not followed by another at once.
+    pub last_ending: Option<Ending>,
+}
+
+/// A connection that there is.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct SessionView {
+    /// The node that holds the socket.
+    pub node: NodeId,
+    /// The edge's code for the protocol.
+    pub protocol: u8,
+    /// How it was authenticated.
+    pub auth: AuthMethod,
+    /// When the credential runs out, if it does.
+    pub expires_at: Option<Timestamp>,
+}
+
+/// One operation of a bulk call or import.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+pub enum BulkOperation {
+    /// Adds an identity or changes it.
+    Put {
+        /// The wanted state. Without authentication, an existing identity keeps its own and a new
+        /// one gets keys.
+        draft: Box<IdentityDraft>,
+        /// Whether it may, or must, be there.
+        mode: PutMode,
+        /// The condition on an existing identity's entity tag.
+        precondition: Precondition,
+        /// An update of its twin, applied atomically with it.
+        twin: Option<Box<TwinDraft>>,
+    },
+    /// Changes tags and desired properties of a twin.
+    UpdateTwin {
+        identity: Identity,
+        /// The condition on the twin's entity tag.
+        precondition: Precondition,
+        tags: Option<SectionChange>,
+        desired: Option<SectionChange>,
+    },
+    /// Removes an identity, a device's modules with it.
+    Delete {
+        identity: Identity,
+        precondition: Precondition,
+    },
+}
+
+/// An update of a twin in a bulk operation.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+pub struct TwinDraft {
+    /// The condition on an existing twin's entity tag.
+    pub precondition: Precondition,
+    /// Reported properties included.
+    pub update: TwinUpdate,
+}
+
+impl IdentityDraft {
+    /// An enabled identity with keys that the hub makes.
+    pub fn new(identity: Identity) -> IdentityDraft {
+        IdentityDraft {
+            identity,
+            status: Status::Enabled,
+            status_reason: None,
+            authentication: None,
+            iot_edge: false,
+            device_scope: None,
+            parent_scopes: Vec::new(),
+            managed_by: None,
+        }
+    }
+}
+
+impl IdentityView {
+    pub(crate) fn new(record: IdentityRecord, connected: bool, waiting: u32) -> IdentityView {
+        IdentityView {
+            record,
+            connected,
+            cloud_to_device_message_count: waiting,
+        }
+    }
+}
+
+impl ApplyBulk {
+    pub(crate) fn is_idempotent(&self) -> bool {
+        self.operations.iter().all(BulkOperation::is_idempotent)
+    }
+}
+
+impl BulkOperation {
+    /// The identity that the operation changes.
+    pub fn identity(&self) -> &Identity {
+        match self {
+            Self::Put { draft, .. } => &draft.identity,
+            Self::Delete { identity, .. } | Self::UpdateTwin { identity, .. } => identity,
+        }
+    }
+
+    /// Whether doing it twice comes to the same as doing it once.
+    pub(crate) fn is_idempotent(&self) -> bool {
+        match self {
+            Self::Put {
+                mode,
+                precondition,
+                twin,
+                ..
+            } => {
+                let twin = twin.as_ref().map(|twin| twin.precondition);
+                *mode != PutMode::Create
+                    && !asks_for_version(*precondition)
+                    && !twin.is_some_and(asks_for_version)
+            }
+            Self::UpdateTwin { precondition, .. } => !asks_for_version(*precondition),
+            Self::Delete { .. } => false,
+        }
+    }
+}
+
+/// Doing it changes the version.
+fn asks_for_version(precondition: Precondition) -> bool {
+    matches!(precondition, Precondition::Matches(_))
+}

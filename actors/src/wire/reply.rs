@@ -1,0 +1,46 @@
+//! The port on which a request is answered, from any task.
+
+use super::error::Refused;
+
+type Respond<A> = Box<dyn FnOnce(Result<A, Refused>) + Send>;
+
+/// Takes exactly one answer. Dropped without one, it answers that the outcome is unknown.
+pub(crate) struct ReplyPort<A> {
+    respond: Option<Respond<A>>,
+}
+
+impl<A> ReplyPort<A> {
+    pub(crate) fn new(respond: impl FnOnce(Result<A, Refused>) + Send + 'static) -> Self {
+        ReplyPort {
+            respond: Some(Box::new(respond)),
+        }
+    }
+
+    pub(crate) fn send_result(mut self, result: Result<A, Refused>) {
+        if let Some(respond) = self.respond.take() {
+            respond(result);
+        }
+    }
+
+    pub(crate) fn send(self, answer: A) {
+        self.send_result(Ok(answer));
+    }
+
+    pub(crate) fn refuse(self, refused: Refused) {
+        self.send_result(Err(refused));
+    }
+}
+
+impl<A> Drop for ReplyPort<A> {
+    fn drop(&mut self) {
+        if let Some(respond) = self.respond.take() {
+            respond(Err(Refused::Unknown));
+        }
+    }
+}
+
+impl<A> std::fmt::Debug for ReplyPort<A> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ReplyPort")
+    }
+}

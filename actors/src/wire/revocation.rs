@@ -1,0 +1,15 @@
+//! Requests that put a change of the hub's settings in force.
+
+use bincode::{Decode, Encode};
+
+/// Waits until a node knows the settings of a revision.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct AwaitRevision {
+    pub(crate) revision: u64,
+}
+
+/// Ends the sessions of a partition that the settings of this revision, or later ones, do not grant.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RevalidateSessions {
+    pub(crate) revision: u64,
+}

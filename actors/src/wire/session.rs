@@ -1,0 +1,183 @@
+//! Requests that open, confirm and end sessions.
+
+use std::time::Duration;
+
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
+use bincode::{Decode, Encode};
+use roost_model::{
+    AuthMethod, Channels, ConnectionEpoch, ErrorCode, Generation, Identity, Incarnation, NodeId,
+    PartitionId, Timestamp,
+};
+use roost_partition::{DetachReason, Will};
+
+use super::credential::Credential;
+
+/// How long an edge waits for [`AttachSession`]; it does not use a session that is granted later.
+pub(crate) const ATTACH_DEADLINE: Duration = Duration::from_secs(10);
+
+/// A device wants to be attached at an edge.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct AttachSession {
+    pub(crate) identity: Identity,
+    pub(crate) credential: Credential,
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) protocol: u8,
+    pub(crate) clean: bool,
+    pub(crate) model_id: Option<String>,
+    pub(crate) will: Option<Will>,
+}
+
+/// Ends a session whose connection has ended.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct DetachSession {
+    pub(crate) identity: Identity,
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) why: DetachReason,
+}
+
+/// Lists the sessions that an edge still holds. The answer says for each why it is over, if it is.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ConfirmSessions {
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) sessions: Vec<(Identity, ConnectionEpoch)>,
+}
+
+/// Replaces a session's subscriptions. The answer is `$version` of the desired properties, if they are subscribed.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct SetSubscriptions {
+    pub(crate) identity: Identity,
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) channels: Channels,
+}
+
+/// Checks a credential without opening a session.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ProveCredential {
+    pub(crate) identity: Identity,
+    pub(crate) credential: Credential,
+    /// The session that relies on this credential from now on.
+    pub(crate) session: Option<ConnectionEpoch>,
+}
+
+/// Tells an edge that one of its sessions is over.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CloseSession {
+    pub(crate) identity: Identity,
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) reason: CloseReason,
+}
+
+/// Asks an edge to send [`ConfirmSessions`].
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct PromptConfirmation {
+    pub(crate) partition: PartitionId,
+}
+
+/// Asks an edge which of the sessions that it was granted it holds.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CheckSessionsHeld {
+    pub(crate) partition: PartitionId,
+    pub(crate) sessions: Vec<(Identity, ConnectionEpoch)>,
+}
+
+/// A granted session.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct Attached {
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) generation: Generation,
+    pub(crate) auth: AuthMethod,
+    pub(crate) expires_at: Option<Timestamp>,
+    /// Subscriptions of the identity's last connection that hold for this one.
+    pub(crate) resumed: Option<Channels>,
+    /// `$version` of the desired properties, if they are among those.
+    pub(crate) desired_version: Option<u64>,
+}
+
+/// A credential that was checked and fits.
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) struct Proved {
+    pub(crate) auth: AuthMethod,
+    pub(crate) expires_at: Timestamp,
+}
+
+/// An edge's answer to a request for one of its sessions. The numbers are the answer's tags.
+///
+/// Only the partition's leader sends deliveries, and only after a read barrier or a commit of its
+/// own term. The content of one request stays in order; requests may overtake each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EdgeAnswer {
+    /// The delivery is in the session's inbox, or the session is closed as requested.
+    Accepted = 0,
+    /// The session is not at this edge: not yet, or no longer.
+    NoSession = 10,
+    /// The session takes no more deliveries for now.
+    Full = 12,
+}
+
+/// Why the hub ended a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum CloseReason {
+    /// A newer connection of the same identity took over (400027).
+    Superseded,
+    /// The identity was disabled (403012), deleted (404001) or given other keys (401003), or its hub
+    /// was deleted (401001).
+    Revoked(ErrorCode),
+    /// The token that the session was opened with has expired (401003).
+    TokenExpired,
+    /// A certificate that the session relies on has expired (401003).
+    CertificateExpired,
+    /// The cluster gave the session up because this node was out of reach for too long.
+    Unreachable,
+    /// The node is stopping; the device should connect elsewhere.
+    Shutdown,
+}
+
+impl CloseReason {
+    /// The service's code for it, for logs.
+    pub fn code(self) -> ErrorCode {
+        match self {
+            CloseReason::Superseded => ErrorCode::ConnectionForcefullyClosedOnNewConnection,
+            CloseReason::Revoked(code) => code,
+            CloseReason::TokenExpired | CloseReason::CertificateExpired => {
+                ErrorCode::IotHubUnauthorized
+            }
+            CloseReason::Unreachable | CloseReason::Shutdown => ErrorCode::ServiceUnavailable,
+        }
+    }
+}
+
+impl std::fmt::Display for CloseReason {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            CloseReason::Superseded => "a newer connection of the same identity took over",
+            CloseReason::Revoked(ErrorCode::DeviceDisabled) => "the identity was disabled",
+            CloseReason::Revoked(ErrorCode::DeviceNotFound) => "the identity was deleted",
+            CloseReason::Revoked(ErrorCode::IotHubNotFound) => "the hub was deleted",
+            CloseReason::Revoked(_) => "its credential was changed or revoked",
+            CloseReason::TokenExpired => "the token has expired",
+            CloseReason::CertificateExpired => "the client certificate has expired",
+            CloseReason::Unreachable => "this node was out of reach for too long",
+            CloseReason::Shutdown => "the node is stopping",
+        })
+    }
+}
+
+impl Encode for EdgeAnswer {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        (*self as u8).encode(encoder)
+    }
+}
+
+impl Decode<()> for EdgeAnswer {
+    fn decode<D: Decoder<Context = ()>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let tag = u8::decode(decoder)?;
+        [Self::Accepted, Self::NoSession, Self::Full]
+            .into_iter()
+            .find(|answer| *answer as u8 == tag)
+            .ok_or(DecodeError::Other("not an answer of an edge"))
+    }
+}

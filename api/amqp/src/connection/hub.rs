@@ -1,0 +1,104 @@
+//! The hub of a connection.
+//!
+//! The first token, password or device link binds a connection to a hub for good, before the credential is verified.
+//! Grants, sessions and checks in flight therefore never belong to two hubs.
+
+use roost_edge::{Edge, Refusal};
+use roost_model::limits::MAX_HOST_CHARS;
+use roost_model::{ErrorCode, SymmetricKey};
+
+use super::{Connection, Done};
+use crate::{address, error};
+
+impl Connection {
+    /// The value of the log field `hub`; none until the connection is bound.
+    pub(super) fn hub_label(&self) -> Option<&str> {
+        self.is_bound.then(|| self.edge.hub_label())
+    }
+
+    /// Keeps the hostname that the client wrote. Its hub is the connection's unless a credential names another.
+    pub(super) fn set_host(&mut self, host: String) {
+        if host.is_empty() || host.len() > MAX_HOST_CHARS + ":65535".len() {
+            return;
+        }
+        if !self.is_bound
+            && let Ok(edge) = self.edge.named(&host)
+        {
+            self.edge = edge;
+        }
+        self.host = host;
+    }
+
+    /// Closes a connection that opens one hub after it has shown the password of another.
+    pub(super) fn host_opened(&mut self, host: String) {
+        self.set_host(host);
+        if let Err(refusal) = self.check_same_hub(&self.host) {
+            self.close(error::error(&refusal));
+        }
+    }
+
+    /// Binds the connection to the hub in a token's resource.
+    ///
+    /// # Errors
+    /// 401001 if there is no such hub, 401003 if the connection is for another one.
+    pub(super) fn bind_by_token(&mut self, token: &str) -> Result<(), Refusal> {
+        if self.is_bound {
+            return self.edge.check_token_hub(self.edge.hub_label(), token);
+        }
+        match self.edge.for_request(&self.host, Some(token)) {
+            Ok(edge) => self.bind(edge),
+            // A device's token waits for the cluster to be formed, with its first hub.
+            Err(_) if self.edge.all_hubs().is_empty() => self.bind(self.edge.clone()),
+            Err(refusal) => return Err(refusal),
+        }
+        Ok(())
+    }
+
+    /// Binds a connection that has shown a policy's key, which has no resource: to the hub whose name the client
+    /// wrote, or else to the one that has this key.
+    pub(super) fn bind_by_key(&mut self, policy: &str, key: &SymmetricKey) {
+        let fingerprint = key.fingerprint();
+        let has_key = |edge: &Edge| {
+            let policy = edge.client().policy(policy);
+            policy.is_some_and(|policy| {
+                policy
+                    .keys()
+                    .map(SymmetricKey::fingerprint)
+                    .contains(&fingerprint)
+            })
+        };
+        let edge = self.edge.named_exclusively(&self.host).or_else(|| {
+            let dialed = std::iter::once(self.edge.clone());
+            dialed.chain(self.edge.all_hubs()).find(has_key)
+        });
+        self.bind(edge.unwrap_or_else(|| self.edge.clone()));
+    }
+
+    /// Binds the connection of a device that has only a certificate to the hub in its link's address.
+    pub(super) fn bind_by_address(&mut self, address: &str) {
+        if !self.is_bound {
+            let named = self.edge.named(address::host(address));
+            self.bind(named.unwrap_or_else(|_| self.edge.clone()));
+        }
+    }
+
+    /// Refuses the name of another hub than the one that the connection is bound to.
+    pub(super) fn check_same_hub(&self, host: &str) -> Result<(), Refusal> {
+        match self.edge.named_exclusively(host) {
+            Some(other) if self.is_bound && other.unit().id() != self.edge.unit().id() => {
+                let (own, other) = (self.edge.hub_label(), other.hub_label());
+                let reason = format!(
+                    "the connection's credentials are for another hub: {own:?}, not {other:?}"
+                );
+                Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn bind(&mut self, edge: Edge) {
+        self.edge = edge.clone();
+        self.is_bound = true;
+        self.start_work(async move { Done::HubDeleted(edge.deleted().await) });
+    }
+}

@@ -1,0 +1,137 @@
+//! Admission control: the rate at which new connections begin their handshakes.
+//!
+//! When a node dies, its devices come to the others at once, and a handshake costs as much as many messages.
+//! Established connections must not wait behind all of them, so new ones begin only as fast as the node keeps up.
+//! Timers that fire late are taken as the sign of a saturated CPU.
+
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until};
+
+use crate::metrics;
+
+/// The interval between connections while the node keeps up: 10,000 a second.
+const FAST: Duration = Duration::from_micros(100);
+/// The interval under overload: 250 a second.
+const SLOW: Duration = Duration::from_millis(4);
+/// A timer that fires later than this has waited for a processor. It is 1 ms on an idle machine, as timers are
+/// no finer, and 9 ms in half of the cases where all processors are busy.
+const LATE: Duration = Duration::from_millis(5);
+/// Connections that may begin at once after a quiet time.
+const BURST: u32 = 10;
+
+/// The queue in which new connections wait.
+#[derive(Debug)]
+pub(super) struct Admission {
+    line: Mutex<Pace>,
+}
+
+/// A rate limiter (GCRA) whose interval follows the load.
+#[derive(Debug)]
+struct Pace {
+    /// The time up to which the rate is used up.
+    full: Instant,
+    pause: Duration,
+}
+
+// === impl Admission ===
+
+impl Admission {
+    pub(super) fn new() -> Admission {
+        Admission {
+            line: Mutex::new(Pace {
+                full: Instant::now(),
+                pause: FAST,
+            }),
+        }
+    }
+
+    /// Waits for a slot, in FIFO order. A cancelled waiter uses none.
+    pub(super) async fn wait(&self, runtime: &Handle) {
+        let _waiting = metrics::Waiting::begin();
+        let mut pace = self.line.lock().await;
+        let due = pace.due();
+        if due > Instant::now() {
+            // Sleeps on the hub's runtime, so that the delay measures its load as well as the caller's.
+            let _ = runtime.spawn(sleep_until(due)).await;
+            pace.adapt(due.elapsed());
+        }
+        pace.count(Instant::now());
+    }
+}
+
+// === impl Pace ===
+
+impl Pace {
+    fn adapt(&mut self, late: Duration) {
+        self.pause = if late > LATE {
+            (self.pause * 2).clamp(SLOW / 8, SLOW)
+        } else {
+            (self.pause * 7 / 8).max(FAST)
+        };
+    }
+
+    fn due(&self) -> Instant {
+        let ahead = self.pause * (BURST - 1);
+        self.full.checked_sub(ahead).unwrap_or(self.full)
+    }
+
+    fn count(&mut self, now: Instant) {
+        self.full = self.full.max(now) + self.pause;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_comes_one_after_the_other() {
+        let admission = Admission::new();
+        let begin = Instant::now();
+        for _ in 0..BURST {
+            admission.wait(&Handle::current()).await;
+        }
+        assert_eq!(begin.elapsed(), Duration::ZERO, "a few need not wait");
+        for _ in 0..1_000 {
+            admission.wait(&Handle::current()).await;
+        }
+        let took = begin.elapsed();
+        assert!(took >= Duration::from_millis(99), "{took:?}");
+        assert!(took <= Duration::from_millis(110), "{took:?}");
+    }
+
+    #[test]
+    fn a_busy_node_takes_fewer_until_it_keeps_up_again() {
+        let begin = Instant::now();
+        let mut pace = Pace {
+            full: begin,
+            pause: FAST,
+        };
+        for _ in 0..5 {
+            pace.adapt(2 * LATE);
+        }
+        assert_eq!(pace.pause, SLOW);
+        for _ in 0..250 {
+            pace.count(begin);
+        }
+        assert_eq!(pace.full, begin + Duration::from_secs(1));
+        for _ in 0..50 {
+            pace.adapt(LATE / 5);
+        }
+        assert_eq!(pace.pause, FAST);
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_waiter_leaves_the_queue() {
+        let admission = Admission::new();
+        let runtime = Handle::current();
+        let turn = admission.line.lock().await;
+        let impatient = tokio::time::timeout(Duration::from_millis(1), admission.wait(&runtime));
+        assert!(impatient.await.is_err());
+        drop(turn);
+        admission.wait(&runtime).await;
+    }
+}

@@ -1,0 +1,207 @@
+//! Tokens of back ends and operators: a hub's policies, and the cluster key.
+
+use std::time::Duration;
+
+use roost_actors::auth::{self, AuthError};
+use roost_cluster::CLUSTER_KEY_NAME;
+use roost_model::{
+    ErrorCode, HubName, KeyFingerprint, Permissions, SasToken, SharedAccessPolicy, SymmetricKey,
+    Timestamp,
+};
+
+use super::Edge;
+use crate::refusal::Refusal;
+
+/// The authenticated caller of a service request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Principal {
+    /// The shared access policy that signed the request.
+    pub policy: String,
+    /// The policy's permissions.
+    pub permissions: Permissions,
+    /// The permissions that the request needs.
+    needed: Permissions,
+    /// Which of the policy's keys signed it.
+    key: KeyFingerprint,
+    /// When the token that came with the request runs out.
+    expires_at: Timestamp,
+}
+
+impl Edge {
+    /// Checks the token of a service-side request.
+    ///
+    /// # Errors
+    /// 401003 for a token that does not fit, 401002 for a policy without the permission.
+    pub fn authorize(
+        &self,
+        authorization: Option<&str>,
+        resource: &[&str],
+        needed: Permissions,
+    ) -> Result<Principal, Refusal> {
+        let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+        let token = authorization.unwrap_or("");
+        let now = self.now();
+        let (policy, key) =
+            auth::verify_policy(&settings, token, resource, needed, now).map_err(policy_refusal)?;
+        let expires_at = SasToken::parse(token)
+            .map_err(AuthError::from)?
+            .expires_at();
+        Ok(Principal {
+            policy: policy.name.clone(),
+            permissions: policy.permissions,
+            needed,
+            key,
+            expires_at,
+        })
+    }
+
+    /// For how long the token of a request is still valid; zero once it has run out.
+    pub fn token_left(&self, principal: &Principal) -> Duration {
+        principal.expires_at.since(self.now())
+    }
+
+    /// As [`Edge::revalidate`], for what gives its caller something new for as long as it goes on: that ends with the
+    /// token as well.
+    ///
+    /// # Errors
+    /// As [`Edge::revalidate`], and 401003 when the token has expired.
+    pub fn revalidate_token(&self, principal: &Principal) -> Result<(), Refusal> {
+        self.revalidate(principal)?;
+        if self.token_left(principal).is_zero() {
+            return Err(AuthError::Expired(principal.expires_at).into());
+        }
+        Ok(())
+    }
+
+    /// Whether a request that goes on for long may still do so: its policy has the key that signed it and
+    /// the permission that it needs. The token may have run out meanwhile: one that has an end of its own, such as an
+    /// export, comes to it.
+    ///
+    /// # Errors
+    /// 401003 when the policy has lost either, 401001 when the hub was deleted.
+    pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
+        let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+        let policy = settings.policies.get(&principal.policy);
+        let stands = policy.is_some_and(|policy| {
+            let mut keys = policy.keys().into_iter().map(SymmetricKey::fingerprint);
+            policy.permissions.contains(principal.needed) && keys.any(|key| key == principal.key)
+        });
+        if stands {
+            return Ok(());
+        }
+        let reason = format!("the policy {} was changed or deleted", principal.policy);
+        Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason))
+    }
+
+    /// Checks the token of a request about the cluster: it must be signed with the cluster key. Until there is one,
+    /// the cluster has one hub, and a policy of it with the permissions `of_owner` has the right.
+    ///
+    /// # Errors
+    /// 401003 for a token that does not fit, 401002 for a valid token of a hub.
+    pub fn authorize_operator(
+        &self,
+        authorization: Option<&str>,
+        resource: &[&str],
+        of_owner: Permissions,
+    ) -> Result<Principal, Refusal> {
+        let meta = self.node.directory.meta();
+        let token = authorization.and_then(|token| SasToken::parse(token).ok());
+        let token = token.filter(|token| token.policy() == Some(CLUSTER_KEY_NAME));
+        if let (Some(key), Some(token)) = (&meta.cluster_key, token) {
+            return Ok(verify_cluster_token(key, &token, resource, self.now())?);
+        }
+        let edge = self.for_request("", authorization)?;
+        // Several hubs imply a key; should it be missing, no owner inherits its rights.
+        if meta.cluster_key.is_none() && meta.units.len() <= 1 {
+            return edge.authorize(authorization, resource, of_owner);
+        }
+        edge.authorize(authorization, resource, Permissions::NONE)?;
+        let reason = "this needs the cluster key, not a policy of a hub (if it is lost, run \
+            `roost policy recover --cluster` on a node)";
+        Err(Refusal::misdirected(
+            ErrorCode::IotHubUnauthorizedAccess,
+            reason,
+        ))
+    }
+
+    /// The refusal while the hub has no settings.
+    pub(super) fn absent(&self) -> Refusal {
+        let units = &self.node.directory.meta().units;
+        if units.is_empty() || units.contains_key(&self.scope.unit.id()) {
+            Refusal::starting()
+        } else {
+            Refusal::hub_deleted()
+        }
+    }
+}
+
+/// Accepts any host in the token's resource: an owner who renames a hub must not lock the operator out.
+fn verify_cluster_token(
+    cluster_key: &SharedAccessPolicy,
+    token: &SasToken,
+    resource: &[&str],
+    now: Timestamp,
+) -> Result<Principal, AuthError> {
+    if token.is_expired(now) {
+        return Err(AuthError::Expired(token.expires_at()));
+    }
+    let host = HubName::parse(token.host().split(':').next().unwrap_or_default());
+    if !host.is_ok_and(|host| token.covers(&host, resource)) {
+        return Err(AuthError::OtherResource);
+    }
+    let key = cluster_key.keys().into_iter().find(|key| token.verify(key));
+    Ok(Principal {
+        policy: CLUSTER_KEY_NAME.to_owned(),
+        permissions: Permissions::NONE,
+        needed: Permissions::NONE,
+        key: key.ok_or(AuthError::WrongSignature)?.fingerprint(),
+        expires_at: token.expires_at(),
+    })
+}
+
+fn policy_refusal(error: AuthError) -> Refusal {
+    match error {
+        AuthError::UnknownPolicy(name) if name == CLUSTER_KEY_NAME => Refusal::misdirected(
+            ErrorCode::IotHubUnauthorized,
+            "the cluster key opens no hub: use a connection string of the hub",
+        ),
+        error => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::sign;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_token_needs_the_key_the_path_and_time_left() {
+        let key = |byte| SymmetricKey::from_bytes(vec![byte; 32]).unwrap();
+        let cluster_key = SharedAccessPolicy {
+            name: CLUSTER_KEY_NAME.to_owned(),
+            primary: key(1),
+            secondary: key(2),
+            permissions: Permissions::NONE,
+        };
+        let end = Timestamp(9_000);
+        for (resource, byte, now, error) in [
+            ("any.example", 1, 0, None),
+            ("any.example%3A8443%2Fadmin", 2, 0, None),
+            ("any.example", 3, 0, Some(AuthError::WrongSignature)),
+            (
+                "any.example%2Fdevices",
+                1,
+                0,
+                Some(AuthError::OtherResource),
+            ),
+            ("any.example", 1, 9_000, Some(AuthError::Expired(end))),
+        ] {
+            let token = sign(resource, &key(byte), end, Some(CLUSTER_KEY_NAME));
+            let token = SasToken::parse(&token).unwrap();
+            let verified =
+                verify_cluster_token(&cluster_key, &token, &["admin", "hubs"], Timestamp(now));
+            assert_eq!(verified.err(), error, "{resource}");
+        }
+    }
+}

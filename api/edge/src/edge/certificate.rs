@@ -1,0 +1,60 @@
+//! A hub's own server certificate, and the names for which it may be presented.
+
+use std::sync::Arc;
+
+use roost_cluster::HubCertificate;
+use roost_model::{ErrorCode, HubName};
+
+use super::Edge;
+use super::select::is_node_address;
+use crate::refusal::Refusal;
+use crate::tls::{CertificateSummary, HubIdentity, ServerTls};
+
+impl Edge {
+    /// The same edge behind listeners that use `tls`, which from now on presents the hubs' own certificates by SNI.
+    #[must_use]
+    pub fn presenting(mut self, tls: ServerTls) -> Edge {
+        let meta = self.unit().cluster().meta();
+        self.runtime().spawn(tls.clone().follow_hubs(meta));
+        Arc::make_mut(&mut self.node).tls = Some(tls);
+        self
+    }
+
+    /// The hub's own certificate, if it has one.
+    pub fn certificate(&self) -> Option<CertificateSummary> {
+        let meta = self.node.directory.meta();
+        let stored = meta.certificates.get(&self.unit().id())?;
+        Some(HubIdentity::parse(stored).ok()?.summary())
+    }
+
+    /// Checks a certificate that is to become the hub's.
+    ///
+    /// # Errors
+    /// 400004 with the cause: too long, unreadable, the key of another certificate, not valid now, or not for this hub.
+    pub fn check_certificate(
+        &self,
+        certificate: &HubCertificate,
+    ) -> Result<CertificateSummary, Refusal> {
+        let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+        let checked = HubIdentity::parse(certificate).and_then(|identity| {
+            let owns_name = !(self.is_first_hub() && self.has_several_hubs());
+            let is_shared = |host: &HubName| {
+                self.is_shared_host(host) && !(owns_name && *host == settings.configuration.name)
+            };
+            identity.check(&settings.configuration, is_shared, self.now())?;
+            Ok(identity.summary())
+        });
+        checked.map_err(|error| Refusal::new(ErrorCode::ArgumentInvalid, error.to_string()))
+    }
+
+    /// Whether the hub's owner may rename it so. A hub's name decides about certificate and tokens, so a name that
+    /// clients of other hubs may dial is only given by the operator, to a new hub.
+    pub fn may_rename_to(&self, name: &HubName) -> bool {
+        !self.has_several_hubs() || *name == self.hub() || !self.is_shared_host(name)
+    }
+
+    fn is_shared_host(&self, host: &HubName) -> bool {
+        let tls = self.node.tls.as_ref();
+        is_node_address(host) || tls.is_some_and(|tls| tls.is_valid_for(host.as_str()))
+    }
+}

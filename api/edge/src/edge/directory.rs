@@ -1,0 +1,64 @@
+//! The hubs that an edge serves, by id.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use roost_actors::{ActorSystem, Hubs};
+use roost_cluster::MetaState;
+use roost_model::{HubName, UnitId};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+
+use crate::scope::HubScope;
+
+/// Makes the scope of a hub on first use, and forgets it when the hub is deleted.
+#[derive(Debug)]
+pub(super) struct Directory {
+    first: ActorSystem,
+    /// None for an edge that serves `first` only.
+    hubs: Option<Hubs>,
+    meta: watch::Receiver<Arc<MetaState>>,
+    scopes: Arc<RwLock<BTreeMap<UnitId, Arc<HubScope>>>>,
+    runtime: Handle,
+}
+
+impl Directory {
+    pub(super) fn new(first: ActorSystem, hubs: Option<Hubs>) -> Directory {
+        Directory {
+            meta: first.unit().cluster().meta(),
+            first,
+            hubs,
+            scopes: Arc::default(),
+            runtime: Handle::current(),
+        }
+    }
+
+    pub(super) fn meta(&self) -> Arc<MetaState> {
+        Arc::clone(&self.meta.borrow())
+    }
+
+    /// The scope of a hub under its current name; none while its actors do not run on this node.
+    pub(super) fn scope(&self, id: UnitId, name: &HubName) -> Option<Arc<HubScope>> {
+        if let Some(scope) = self.scopes.read().get(&id)
+            && scope.name == *name
+        {
+            return Some(Arc::clone(scope));
+        }
+        let system = match &self.hubs {
+            Some(hubs) => hubs.get(id)?,
+            None => (self.first.unit().id() == id).then(|| self.first.clone())?,
+        };
+        let scope = HubScope::new(&system, name.clone(), self.runtime.clone());
+        if self.scopes.write().insert(id, Arc::clone(&scope)).is_none() {
+            let (scopes, hub) = (Arc::downgrade(&self.scopes), scope.unit.clone());
+            self.runtime.spawn(async move {
+                hub.deleted().await;
+                if let Some(scopes) = scopes.upgrade() {
+                    scopes.write().remove(&id);
+                }
+            });
+        }
+        Some(scope)
+    }
+}

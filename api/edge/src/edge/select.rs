@@ -1,0 +1,154 @@
+//! Selects the hub that a client means, by the names that it writes; never by SNI.
+//!
+//! | client | hub |
+//! |---|---|
+//! | MQTT | the host in the user name |
+//! | HTTPS and AMQP with a token | the host in the token's resource |
+//! | HTTPS and AMQP with a certificate | `Host`; the link's address or the hostname of `open` |
+//!
+//! `Host` and the hostname of `open` are often just the address that was dialed, which one hub may have as an alias.
+//! They contradict a token only if they are the *name* of a further hub, so an alias takes no clients from other hubs.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use roost_actors::Credential;
+use roost_cluster::MetaState;
+use roost_model::{HubName, SasToken, UnitId};
+
+use super::Edge;
+use crate::refusal::Refusal;
+use crate::scope::HubScope;
+
+impl Edge {
+    /// A handle that is pinned to the hub with this name or alias, in any case, with or without a port.
+    ///
+    /// # Errors
+    /// 401001 if there is no such hub, 503001 while the node does not serve it yet.
+    pub fn named(&self, host: &str) -> Result<Edge, Refusal> {
+        let meta = self.node.directory.meta();
+        match meta.hub_named(host) {
+            Some(id) => self.pinned_to(&meta, id).ok_or_else(Refusal::starting),
+            None if meta.units.is_empty() => Err(Refusal::starting()),
+            None => Err(Refusal::unknown_hub(host)),
+        }
+    }
+
+    /// As [`Edge::named`], if no client of another hub would dial `host`: it is no alias, IP address or `localhost`,
+    /// nor the name of the first hub, by which the nodes are known.
+    pub fn named_exclusively(&self, host: &str) -> Option<Edge> {
+        let edge = self.named(host).ok()?;
+        let name = &edge.scope.name;
+        (name.matches(host) && !is_node_address(name) && !edge.is_first_hub()).then_some(edge)
+    }
+
+    /// A handle that is pinned to the hub of this one.
+    #[must_use]
+    pub fn pinned(&self) -> Edge {
+        let current = self.pinned_to(&self.node.directory.meta(), self.scope.unit.id());
+        current.unwrap_or_else(|| self.with_scope(Arc::clone(&self.scope)))
+    }
+
+    /// A pinned handle for each hub, the oldest first.
+    pub fn all_hubs(&self) -> Vec<Edge> {
+        let meta = self.node.directory.meta();
+        let ids = meta.units.keys();
+        ids.filter_map(|id| self.pinned_to(&meta, *id)).collect()
+    }
+
+    /// The hub of a client that has dialed `host` and shows `token`, which is not verified here. Without a readable
+    /// token it is the hub that `host` names, or else this handle's.
+    ///
+    /// # Errors
+    /// 401003 if `host` is the name of a further hub and the token is for another one; else as [`Edge::named`].
+    pub fn for_request(&self, host: &str, token: Option<&str>) -> Result<Edge, Refusal> {
+        let Some(token) = token.and_then(|token| SasToken::parse(token).ok()) else {
+            return Ok(self.named(host).unwrap_or_else(|_| self.pinned()));
+        };
+        match self.named_exclusively(host) {
+            Some(edge) if edge.is_hub(token.host()) => Ok(edge),
+            Some(_) => Err(Refusal::token_of_another_hub(token.host(), host)),
+            None => self.named(token.host()),
+        }
+    }
+
+    /// Refuses a token whose resource names another hub of the cluster. `addressed` is this hub's name for the message.
+    ///
+    /// # Errors
+    /// 401003.
+    pub fn check_token_hub(&self, addressed: &str, token: &str) -> Result<(), Refusal> {
+        let meta = self.node.directory.meta();
+        if meta.units.len() > 1
+            && let Ok(token) = SasToken::parse(token)
+            && meta
+                .hub_named(token.host())
+                .is_some_and(|id| id != self.scope.unit.id())
+        {
+            return Err(Refusal::token_of_another_hub(token.host(), addressed));
+        }
+        Ok(())
+    }
+
+    /// Bytes of the largest payload that any hub allows: the bound for connections whose hub is not known yet.
+    pub fn largest_payload(&self) -> usize {
+        let meta = self.node.directory.meta();
+        let limits = meta
+            .units
+            .values()
+            .map(|unit| &unit.settings.configuration.limits);
+        let largest = limits.map(|limits| limits.max_payload_bytes()).max();
+        largest.unwrap_or_else(|| self.limits().max_payload_bytes())
+    }
+
+    pub(super) fn is_first_hub(&self) -> bool {
+        self.node.directory.meta().units.keys().next() == Some(&self.scope.unit.id())
+    }
+
+    /// Whether the cluster has further hubs beside its first one.
+    pub fn has_several_hubs(&self) -> bool {
+        self.node.directory.meta().units.len() > 1
+    }
+
+    /// The handle that serves a device which wrote `host`. For a pinned one any host of the cluster will do.
+    pub(super) fn serving(&self, host: &str) -> Result<Edge, Refusal> {
+        if !self.is_pinned {
+            return self.named(host);
+        }
+        let meta = self.node.directory.meta();
+        if !meta.units.contains_key(&self.scope.unit.id()) {
+            return Err(self.absent());
+        }
+        meta.hub_named(host)
+            .ok_or_else(|| Refusal::unknown_hub(host))?;
+        Ok(self.clone())
+    }
+
+    pub(super) fn check_token_host(
+        &self,
+        host: &str,
+        credential: &Credential,
+    ) -> Result<(), Refusal> {
+        match credential {
+            Credential::Sas(token) => self.check_token_hub(host, token),
+            _ => Ok(()),
+        }
+    }
+
+    fn pinned_to(&self, meta: &MetaState, id: UnitId) -> Option<Edge> {
+        let name = &meta.units.get(&id)?.settings.configuration.name;
+        Some(self.with_scope(self.node.directory.scope(id, name)?))
+    }
+
+    fn with_scope(&self, scope: Arc<HubScope>) -> Edge {
+        Edge {
+            node: Arc::clone(&self.node),
+            scope,
+            is_pinned: true,
+        }
+    }
+}
+
+/// Whether a name stands for a machine, which clients of every hub may dial.
+pub(super) fn is_node_address(name: &HubName) -> bool {
+    name.as_str() == "localhost" || name.as_str().parse::<IpAddr>().is_ok()
+}

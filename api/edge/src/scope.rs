@@ -1,0 +1,37 @@
+//! The edge's state for one hub.
+
+use std::sync::Arc;
+
+use roost_actors::client::HubClient;
+use roost_actors::{ActorSystem, DeviceClient};
+use roost_cluster::Hub;
+use roost_model::HubName;
+use tokio::runtime::Handle;
+
+use crate::metrics::HubMetrics;
+
+/// Shared by all sessions and requests of a hub, so that each of them holds one pointer.
+#[derive(Debug)]
+pub(crate) struct HubScope {
+    /// The hub's name when the scope was made. A renamed hub gets a new scope; open sessions keep the old one.
+    pub(crate) name: HubName,
+    pub(crate) unit: Hub,
+    pub(crate) devices: DeviceClient,
+    pub(crate) client: HubClient,
+    /// The runtime of the hub's work. Protocols run on threads of their own.
+    pub(crate) runtime: Handle,
+    pub(crate) metrics: HubMetrics,
+}
+
+impl HubScope {
+    pub(crate) fn new(system: &ActorSystem, name: HubName, runtime: Handle) -> Arc<HubScope> {
+        Arc::new(HubScope {
+            metrics: HubMetrics::new(name.as_str()),
+            name,
+            unit: system.unit().clone(),
+            devices: system.devices(),
+            client: system.hub(),
+            runtime,
+        })
+    }
+}

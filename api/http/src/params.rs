@@ -1,0 +1,19 @@
+//! The parameters in a request's path.
+
+/// Decoded path parameters, by the name between the braces of the template.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Params(pub(crate) Vec<(&'static str, String)>);
+
+impl Params {
+    /// The empty text when the template has no such parameter, which no parser of an id accepts.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        let found = self.0.iter().find(|(given, _)| *given == name);
+        found.map_or("", |(_, value)| value.as_str())
+    }
+
+    /// All values, with slashes between them.
+    pub(crate) fn joined(&self) -> String {
+        let values: Vec<_> = self.0.iter().map(|(_, value)| value.as_str()).collect();
+        values.join("/")
+    }
+}

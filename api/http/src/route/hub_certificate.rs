@@ -1,0 +1,67 @@
+//! `/admin/hub/certificate`: the server certificate that clients see when they dial the hub's name.
+
+use roost_cluster::HubCertificate;
+
+use crate::call::Call;
+use crate::dto::{ErrorBody, HubCertificateDocument, HubCertificateRequest};
+use crate::error::{ApiError, Code};
+use crate::respond::{self, Answer};
+
+/// Describes the hub's own server certificate; its key is never shown. Roost's own.
+#[utoipa::path(get, path = "/admin/hub/certificate", tag = "admin",
+    operation_id = "getHubCertificate",
+    responses(
+        (status = 200, body = HubCertificateDocument), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let text = "the hub has no certificate of its own: clients see the node's";
+    let summary = call
+        .edge()
+        .certificate()
+        .ok_or_else(|| ApiError::new(Code::NOT_FOUND, text))?;
+    respond::document(&HubCertificateDocument::from(summary))
+}
+
+/// Sets the hub's own server certificate. Roost's own.
+///
+/// New handshakes see it if their server name (SNI) is the hub's name, or an alias that the node's certificate does not
+/// cover. It must be valid now and for one of these; with its key it has at most 32 KiB.
+#[utoipa::path(put, path = "/admin/hub/certificate", tag = "admin",
+    operation_id = "putHubCertificate", request_body = HubCertificateRequest,
+    responses(
+        (status = 200, body = HubCertificateDocument), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let request: HubCertificateRequest = call.json().await?;
+    let (Some(chain_pem), Some(key_pem)) = (request.certificate, request.key) else {
+        return Err(ApiError::missing(
+            "the body needs certificate and key, both as PEM",
+        ));
+    };
+    let certificate = HubCertificate { chain_pem, key_pem };
+    let summary = call.edge().check_certificate(&certificate)?;
+    store_certificate(&call, Some(certificate)).await?;
+    respond::document(&HubCertificateDocument::from(summary))
+}
+
+/// Removes the hub's own server certificate, if it has one; new handshakes see the node's. Roost's own.
+#[utoipa::path(delete, path = "/admin/hub/certificate", tag = "admin",
+    operation_id = "deleteHubCertificate",
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    store_certificate(&call, None).await?;
+    respond::nothing()
+}
+
+async fn store_certificate(
+    call: &Call,
+    certificate: Option<HubCertificate>,
+) -> Result<(), ApiError> {
+    let hub = call.edge().unit().id();
+    let stored = call
+        .on_cluster(|cluster| async move { cluster.set_hub_certificate(hub, certificate).await });
+    Ok(stored.await??)
+}

@@ -1,0 +1,85 @@
+//! `/admin/hubs`: the operator lists, creates and deletes hubs.
+
+use actix_web::http::StatusCode;
+
+use crate::audit::Record;
+use crate::call::Call;
+use crate::credentials::{connection_string, new_policies};
+use crate::dto::{CreatedHubDocument, ErrorBody, NewHubRequest};
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+/// Lists the hubs of the cluster. Roost's own.
+///
+/// Each has `id`, `name`, `aliases`, `partitions`, `replication`, `nodes`, and `led`: the number of its partitions
+/// that have a leader.
+#[utoipa::path(get, path = "/admin/hubs", tag = "admin", operation_id = "listHubs",
+    responses(
+        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let survey = call.on_cluster(|cluster| async move { cluster.first_hub().survey().await });
+    respond::document(&survey.await?.hubs)
+}
+
+/// Creates a hub with the default policies and settings. Roost's own.
+///
+/// Refused with 409 if another hub has the name or an alias, and until the cluster key exists.
+#[utoipa::path(post, path = "/admin/hubs", tag = "admin", operation_id = "createHub",
+    request_body = NewHubRequest,
+    responses(
+        (status = 201, body = CreatedHubDocument), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn create(mut call: Call) -> Answer {
+    let request: NewHubRequest = call.json().await?;
+    let unit = request.into_unit(first_replication(&call)?, new_policies()?)?;
+    let name = &unit.settings.configuration.name;
+    Record::set_subject(&call.request, name.as_str());
+    Record::set_hub(&call.request, name.as_str());
+    let policies = unit.settings.policies.values();
+    let created = CreatedHubDocument {
+        name: name.to_string(),
+        partitions: unit.partitions,
+        connection_strings: policies
+            .map(|policy| (policy.name.clone(), connection_string(name, policy)))
+            .collect(),
+    };
+    call.on_cluster(|cluster| async move { cluster.create_hub(unit).await })
+        .await??;
+    respond::with_status(StatusCode::CREATED, &created)
+}
+
+/// Deletes a hub with its devices, twins, messages and events, and ends its connections. Roost's own.
+///
+/// Refused with 409 for the first hub.
+#[utoipa::path(delete, path = "/admin/hubs/{name}", tag = "admin", operation_id = "deleteHub",
+    params(("name" = String, Path, description = "Name of the hub; an alias is refused")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(mut call: Call) -> Answer {
+    let given = call.params.get("name").to_owned();
+    call.select_hub(&given)?;
+    let (id, name) = (call.edge().unit().id(), call.edge().hub());
+    Record::set_hub(&call.request, name.as_str());
+    if !name.matches(&given) {
+        let text = format!("{given} is an alias of the hub {name}; a hub is deleted by its name");
+        return Err(ApiError::invalid(text));
+    }
+    call.on_cluster(|cluster| async move { cluster.delete_hub(id).await })
+        .await??;
+    respond::nothing()
+}
+
+fn first_replication(call: &Call) -> Result<u8, ApiError> {
+    let first = call.edge().unit();
+    let meta = first.cluster().meta();
+    let replication = meta
+        .borrow()
+        .units
+        .get(&first.id())
+        .map(|unit| unit.replication);
+    replication.ok_or_else(|| ApiError::internal("an operator was authorized without a first hub"))
+}

@@ -1,0 +1,8 @@
+//! A connection below its requests: its client, its TLS stream, and the letter case of header names.
+
+pub(crate) mod connection;
+mod spelling;
+mod stream;
+
+pub(crate) use spelling::Spelling;
+pub(crate) use stream::TlsConnection;

@@ -1,0 +1,112 @@
+//! Connections that end before a request could be read: no route sees them, so they are counted and
+//! told here.
+
+use std::cell::Cell;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use actix_http::error::DispatchError;
+use actix_tls::accept::TlsError;
+use actix_web::rt::net::TcpStream;
+use roost_edge::{Arrival, ArrivalError, ProxyConfig};
+
+use crate::metrics;
+
+/// How the framework says that a connection has failed.
+pub(crate) type Ended = TlsError<io::Error, DispatchError>;
+
+/// The framework's clock may be behind by so much, and its deadlines early.
+const CLOCK_STEP: Duration = Duration::from_millis(500);
+
+tokio::task_local! {
+    /// The connection that is being served.
+    static CONNECTION: Rc<Connection>;
+}
+
+/// The state of a connection before its first request is answered.
+#[derive(Default)]
+struct Connection {
+    requested: Cell<bool>,
+    arrival: Cell<Option<Arrival>>,
+}
+
+/// Notes that a request has come on this connection: whatever becomes of it is told elsewhere.
+pub(crate) fn requested() {
+    // Tests call services without a connection.
+    let _ = CONNECTION.try_with(|connection| connection.requested.set(true));
+}
+
+/// The client's address, also behind a load balancer.
+pub(crate) fn client() -> Option<SocketAddr> {
+    let arrival = CONNECTION.try_with(|connection| connection.arrival.get());
+    Some(arrival.ok()??.client)
+}
+
+/// Waits for the first bytes of a connection; those of TLS stay.
+pub(crate) async fn arrive(
+    mut socket: TcpStream,
+    proxies: &ProxyConfig,
+    limit: Duration,
+) -> Result<TcpStream, Ended> {
+    let peer = socket.peer_addr().map_err(TlsError::Tls)?;
+    let arrival = tokio::time::timeout(limit, proxies.receive(&mut socket, peer)).await;
+    let arrival = match arrival.map_err(|_| TlsError::Timeout)? {
+        Ok(arrival) => arrival,
+        Err(ArrivalError::Gone(error)) => return Err(TlsError::Tls(error)),
+        Err(error) => return Err(TlsError::Tls(io::Error::other(error))),
+    };
+    let _ = CONNECTION.try_with(|connection| connection.arrival.set(Some(arrival)));
+    Ok(socket)
+}
+
+/// Serves a connection to its end.
+pub(crate) async fn watch(
+    peer: io::Result<SocketAddr>,
+    patience: Duration,
+    serving: impl Future<Output = Result<(), Ended>>,
+) -> Result<(), Ended> {
+    let (began, connection) = (Instant::now(), Rc::<Connection>::default());
+    let ended = CONNECTION.scope(Rc::clone(&connection), serving).await;
+    let is_late = !connection.requested.get() && began.elapsed() + CLOCK_STEP >= patience;
+    let arrival = connection.arrival.get();
+    if let Some((kind, reason)) = refusal(&ended, is_late, arrival) {
+        let peer = arrival.map_or(peer, |arrival| Ok(arrival.client));
+        let peer = peer.map_or_else(|_| "unknown".to_owned(), |peer| peer.to_string());
+        metrics::refused(kind);
+        tracing::warn!(peer, "connection refused: {reason}");
+    }
+    ended
+}
+
+/// The label and the cause of a refusal; none for a connection that ended normally.
+fn refusal(
+    ended: &Result<(), Ended>,
+    is_late: bool,
+    arrival: Option<Arrival>,
+) -> Option<(&'static str, String)> {
+    match ended {
+        // Port scanners and health checks.
+        Err(TlsError::Tls(error))
+            if matches!(
+                error.kind(),
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset
+            ) =>
+        {
+            None
+        }
+        Err(TlsError::Tls(error)) => Some(match arrival {
+            Some(arrival) => ("TlsHandshake", format!("TLS: {}", arrival.failure(error))),
+            None => ("Proxy", error.to_string()),
+        }),
+        Err(TlsError::Timeout) => Some(("TlsHandshake", "TLS took too long".to_owned())),
+        // Answered with 400, or 431 when it was too long.
+        Err(TlsError::Service(DispatchError::Parse(error))) => {
+            Some(("Protocol", format!("no request of HTTP: {error}")))
+        }
+        // Answered with 408.
+        _ if is_late => Some(("RequestTimeout", "no request in time".to_owned())),
+        _ => None,
+    }
+}

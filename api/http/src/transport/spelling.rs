@@ -1,0 +1,160 @@
+//! Names of headers in the letter case in which a client looks for them.
+//!
+//! HTTP has no case in them (RFC 9110, 5.1), and the framework writes lower case only. But devices with the C SDK find
+//! `ETag` and nothing else, and take the names of a message's properties as they stand there.
+//!
+//! ```text
+//!  handler ─ names ─► Spelling ◄─ connection ─► Head: the next answer's first bytes, up to its empty line
+//!  framework ─ bytes ─────────────────────────► the same number of bytes, however few the socket takes at once
+//! ```
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use actix_web::HttpRequest;
+
+/// How a head ends.
+const EMPTY_LINE: &[u8] = b"\r\n\r\n";
+
+/// The names that the next answer on a connection is to have. The connection and its requests share it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Spelling(Rc<RefCell<Vec<String>>>);
+
+/// The head of an answer on its way to the socket.
+#[derive(Debug, Default)]
+pub(super) struct Head {
+    spelling: Spelling,
+    /// The unwritten rest of a head whose names were changed.
+    left: Vec<u8>,
+}
+
+// === impl Spelling ===
+
+impl Spelling {
+    /// Has the answer to this request spell these headers so. Does nothing on connections without TLS.
+    pub(crate) fn ask(request: &HttpRequest, names: Vec<String>) {
+        if let Some(spelling) = request.conn_data::<Spelling>() {
+            spelling.0.replace(names);
+        }
+    }
+}
+
+// === impl Head ===
+
+impl Head {
+    pub(super) fn spelling(&self) -> Spelling {
+        self.spelling.clone()
+    }
+
+    /// The bytes to write in place of `bytes`: a prefix of them in another letter case, or all of them.
+    ///
+    /// `bytes` go on where the last ones were taken to, as `AsyncWrite` demands of its callers.
+    pub(super) fn spelt<'a>(&'a mut self, bytes: &'a [u8]) -> &'a [u8] {
+        if self.left.is_empty() {
+            let names = self.spelling.0.take();
+            if !names.is_empty() {
+                self.left = respelt(bytes, names).unwrap_or_default();
+            }
+        }
+        if self.left.is_empty() {
+            bytes
+        } else {
+            &self.left
+        }
+    }
+
+    /// Notes that the socket has taken `count` bytes.
+    pub(super) fn written(&mut self, count: usize) {
+        self.left.drain(..count.min(self.left.len()));
+    }
+}
+
+/// The head that begins `bytes`, with these names. None when no head does: then it stays as it is, which is right
+/// for every client that goes by the standard.
+fn respelt(bytes: &[u8], mut names: Vec<String>) -> Option<Vec<u8>> {
+    let end = bytes
+        .windows(EMPTY_LINE.len())
+        .position(|four| four == EMPTY_LINE)?;
+    let mut head = bytes.get(..end + EMPTY_LINE.len())?.to_vec();
+    if !head.starts_with(b"HTTP/") {
+        return None;
+    }
+    for line in head.split_mut(|byte| *byte == b'\n').skip(1) {
+        let length = line.iter().position(|byte| *byte == b':').unwrap_or(0);
+        let (given, _) = line.split_at_mut(length);
+        let same = |name: &String| name.as_bytes().eq_ignore_ascii_case(given);
+        if let Some(at) = names.iter().position(same) {
+            // Properties that differ in letter case alone stand in their order.
+            given.copy_from_slice(names.remove(at).as_bytes());
+        }
+    }
+    Some(head)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const ANSWER: &[u8] =
+        b"HTTP/1.1 200 OK\r\netag: \"etag: x\"\r\niothub-app-a: 1\r\niothub-app-a: 2\r\n\
+        contenttype: text/plain\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
+    const SPELT: &[u8] =
+        b"HTTP/1.1 200 OK\r\nETag: \"etag: x\"\r\niothub-app-A: 1\r\niothub-app-a: 2\r\n\
+        ContentType: text/plain\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
+
+    fn names() -> Vec<String> {
+        ["ETag", "ContentType", "iothub-app-A", "iothub-app-a"]
+            .map(str::to_owned)
+            .into()
+    }
+
+    /// What arrives when the socket takes these numbers of bytes, one after the other.
+    fn written(head: &mut Head, bytes: &[u8], takes: &[usize]) -> Vec<u8> {
+        let (mut arrived, mut rest) = (Vec::new(), bytes);
+        for take in takes.iter().cycle() {
+            let spelt = head.spelt(rest);
+            let count = (*take).min(spelt.len());
+            arrived.extend_from_slice(&spelt[..count]);
+            head.written(count);
+            rest = &rest[count..];
+            if rest.is_empty() {
+                break;
+            }
+        }
+        arrived
+    }
+
+    #[test]
+    fn nothing_is_changed_unless_a_handler_asks_for_it_and_then_once() {
+        let mut head = Head::default();
+        assert_eq!(written(&mut head, ANSWER, &[usize::MAX]), ANSWER);
+        head.spelling().0.replace(names());
+        assert_eq!(written(&mut head, ANSWER, &[usize::MAX]), SPELT);
+        assert_eq!(written(&mut head, ANSWER, &[usize::MAX]), ANSWER);
+    }
+
+    #[test]
+    fn output_that_does_not_begin_with_a_head_stays_as_it_is() {
+        for bytes in [
+            &b"etag: 1\r\n\r\n"[..],
+            b"HTTP/1.1 200 OK\r\netag: 1\r\n",
+            b"",
+        ] {
+            assert_eq!(respelt(bytes, names()), None);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn it_does_not_matter_how_much_the_socket_takes(
+            takes in prop::collection::vec(0usize..40, 0..9),
+        ) {
+            let mut head = Head::default();
+            head.spelling().0.replace(names());
+            let takes = [takes, vec![7]].concat();
+            prop_assert_eq!(written(&mut head, ANSWER, &takes), SPELT);
+        }
+    }
+}

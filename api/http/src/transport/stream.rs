@@ -1,0 +1,132 @@
+//! Connections as the framework gets them.
+
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use actix_tls::accept::rustls_0_23::TlsStream;
+use actix_web::rt::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
+
+use super::spelling::{Head, Spelling};
+
+/// A client that takes nothing off its full socket for this long has gone.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A TLS connection that just ends where a client closes it without saying so in TLS, as many do.
+///
+/// That is normally an error, as it may be a truncation attack, and on an error the framework drops the input that it
+/// has not parsed yet. A cut shows all the same: requests say how long they are.
+pub(crate) struct TlsConnection {
+    pub(crate) stream: TlsStream<TcpStream>,
+    head: Head,
+    patience: Patience,
+}
+
+/// When a client that takes nothing is given up: the framework waits for ever.
+#[derive(Default)]
+struct Patience {
+    end: Option<Pin<Box<Sleep>>>,
+}
+
+// === impl TlsConnection ===
+
+impl TlsConnection {
+    pub(crate) fn new(stream: TlsStream<TcpStream>) -> Self {
+        Self {
+            stream,
+            head: Head::default(),
+            patience: Patience::default(),
+        }
+    }
+
+    /// How the headers of the next answer are to be spelt.
+    pub(crate) fn spelling(&self) -> Spelling {
+        self.head.spelling()
+    }
+}
+
+impl AsyncRead for TlsConnection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
+        Poll::Ready(match read {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
+            read => read,
+        })
+    }
+}
+
+impl AsyncWrite for TlsConnection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let this = &mut *self;
+        let written = Pin::new(&mut this.stream).poll_write(cx, this.head.spelt(bytes));
+        if let Poll::Ready(Ok(count)) = written {
+            this.head.written(count);
+        }
+        this.patience.bound(cx, written)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        self.patience.bound(cx, flushed)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let shut = Pin::new(&mut self.stream).poll_shutdown(cx);
+        self.patience.bound(cx, shut)
+    }
+}
+
+// === impl Patience ===
+
+impl Patience {
+    /// Passes the result of a write on, or fails when writes have stalled for too long.
+    fn bound<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        write: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if write.is_ready() {
+            self.end = None;
+            return write;
+        }
+        let end = self
+            .end
+            .get_or_insert_with(|| Box::pin(sleep(WRITE_TIMEOUT)));
+        ready!(end.as_mut().poll(cx));
+        Poll::Ready(Err(ErrorKind::TimedOut.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use tokio::time::{Instant, timeout};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_takes_nothing_is_given_up() {
+        let mut patience = Patience::default();
+        let mut write = async |becomes: fn() -> Poll<io::Result<()>>| {
+            let written = poll_fn(|cx| patience.bound(cx, becomes()));
+            timeout(2 * WRITE_TIMEOUT, written).await.unwrap()
+        };
+        write(|| Poll::Ready(Ok(()))).await.unwrap();
+        let begin = Instant::now();
+        let stuck = write(|| Poll::Pending).await.unwrap_err();
+        assert_eq!(stuck.kind(), ErrorKind::TimedOut);
+        assert_eq!(begin.elapsed(), WRITE_TIMEOUT);
+    }
+}

@@ -1,0 +1,158 @@
+//! Messages that a client has been sent and has not acknowledged.
+//!
+//! A packet id is made from the message's number in the device's queue, so a message that is sent again
+//! has the id that it had before, on another connection and from another node, too (MQTT 3.1.1, 4.4). An
+//! acknowledgement that comes later than its connection finds the same message, or none.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::num::NonZeroU16;
+
+use roost_model::LockToken;
+
+/// Messages without an acknowledgement that are remembered: several times what the hub lets a session hold
+/// at once, so the locks of older ones have lapsed.
+const MOST_OPEN: usize = 256;
+
+/// Acknowledged messages that are remembered. A new leader sends again what was under way, and what the
+/// client has acknowledged meanwhile may be among it: no more than a session holds.
+const MOST_DONE: usize = 64;
+
+#[derive(Default)]
+pub(crate) struct OpenMessages {
+    /// In the order in which they were sent.
+    open: RefCell<VecDeque<(NonZeroU16, LockToken)>>,
+    done: RefCell<VecDeque<LockToken>>,
+}
+
+impl OpenMessages {
+    /// Whether the client has this message, or had it.
+    pub(crate) fn knows(&self, lock: LockToken) -> bool {
+        let is_open = self.open.borrow().iter().any(|(_, open)| *open == lock);
+        is_open || self.done.borrow().contains(&lock)
+    }
+
+    /// The packet id for a message that is about to be sent. A message that the client has under an earlier
+    /// lock keeps its id and goes on with the newer one.
+    pub(crate) fn add(&self, lock: LockToken) -> NonZeroU16 {
+        let mut open = self.open.borrow_mut();
+        open.retain(|(_, known)| known.sequence() != lock.sequence());
+        if open.len() == MOST_OPEN {
+            open.pop_front();
+        }
+        let mut id = packet_id(lock.sequence());
+        // another message has it only when the queue has moved on by 65,535 since
+        while open.iter().any(|(taken, _)| *taken == id) {
+            id = id.checked_add(1).unwrap_or(NonZeroU16::MIN);
+        }
+        open.push_back((id, lock));
+        id
+    }
+
+    /// Takes an acknowledged message out. None for an id under which the client has nothing: it has
+    /// acknowledged the message before, or holds it from an earlier connection.
+    pub(crate) fn acknowledge(&self, id: NonZeroU16) -> Option<LockToken> {
+        let mut open = self.open.borrow_mut();
+        let at = open.iter().position(|(known, _)| *known == id)?;
+        let (_, lock) = open.remove(at)?;
+        if open.is_empty() {
+            *open = VecDeque::new();
+        }
+        drop(open);
+        self.note_done(lock);
+        Some(lock)
+    }
+
+    pub(crate) fn note_done(&self, lock: LockToken) {
+        let mut done = self.done.borrow_mut();
+        if done.len() == MOST_DONE {
+            done.pop_front();
+        }
+        done.push_back(lock);
+    }
+}
+
+/// From 1 to 65,535, in the order of the queue.
+fn packet_id(sequence: u64) -> NonZeroU16 {
+    let offset = u16::try_from(sequence % u64::from(u16::MAX)).unwrap_or_default();
+    NonZeroU16::MIN.saturating_add(offset)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn lock(sequence: u64) -> LockToken {
+        LockToken::new(sequence, 0, sequence)
+    }
+
+    #[test]
+    fn messages_are_acknowledged_in_any_order_and_once() {
+        let messages = OpenMessages::default();
+        let ids: Vec<_> = (1..=3).map(|number| messages.add(lock(number))).collect();
+        for number in [3, 1, 2] {
+            let id = ids[number as usize - 1];
+            assert!(messages.knows(lock(number)));
+            assert_eq!(messages.acknowledge(id), Some(lock(number)));
+            assert_eq!(messages.acknowledge(id), None);
+            assert!(messages.knows(lock(number)), "it must not be sent again");
+        }
+    }
+
+    #[test]
+    fn a_message_that_is_sent_again_keeps_its_id_on_every_connection() {
+        let (first, second) = (OpenMessages::default(), OpenMessages::default());
+        let id = first.add(lock(7));
+        second.add(lock(8));
+        assert_eq!(second.acknowledge(id), None);
+        let newer = LockToken::new(7, 0, 99);
+        for connection in [&first, &second] {
+            assert!(!connection.knows(newer));
+            assert_eq!(connection.add(newer), id);
+            assert_eq!(connection.acknowledge(id), Some(newer));
+            assert_eq!(connection.acknowledge(id), None);
+        }
+    }
+
+    #[test]
+    fn what_was_acknowledged_is_known_for_a_while() {
+        let messages = OpenMessages::default();
+        for number in 0..=MOST_DONE as u64 {
+            messages.note_done(lock(number));
+        }
+        assert!(!messages.knows(lock(0)));
+        assert!(messages.knows(lock(1)) && messages.knows(lock(MOST_DONE as u64)));
+    }
+
+    #[test]
+    fn a_client_that_acknowledges_nothing_costs_no_more_than_some_hundred_entries() {
+        let messages = OpenMessages::default();
+        let first = messages.add(lock(1));
+        for number in 2..=MOST_OPEN as u64 + 1 {
+            messages.add(lock(number));
+        }
+        assert_eq!(messages.open.borrow().len(), MOST_OPEN);
+        assert_eq!(messages.acknowledge(first), None);
+        assert!(messages.knows(lock(2)));
+    }
+
+    proptest! {
+        #[test]
+        fn no_two_open_messages_have_the_same_id(
+            numbers in prop::collection::vec(0u64..30, 0..40),
+        ) {
+            let messages = OpenMessages::default();
+            for number in numbers {
+                // few ids, so that they collide
+                messages.add(lock(number / 3 * 65_535 + number % 3));
+                let open = messages.open.borrow();
+                let mut ids: Vec<_> = open.iter().map(|(id, _)| *id).collect();
+                ids.sort_unstable();
+                ids.dedup();
+                prop_assert_eq!(ids.len(), open.len());
+            }
+        }
+    }
+}

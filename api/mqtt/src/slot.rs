@@ -1,0 +1,59 @@
+//! The per-connection state of a listener.
+
+use std::cell::{Cell, OnceCell};
+use std::rc::Rc;
+use std::task::Context;
+
+use roost_model::CertificateChain;
+use roost_model::x509::InvalidChain;
+
+use crate::connection::Connection;
+use crate::transport::Transport;
+use crate::watch::Watch;
+
+/// The certificates that a client showed, or why they are none that anybody would read.
+pub(crate) type Certificates = Result<CertificateChain, InvalidChain>;
+
+/// The state of a connection before and after CONNECT.
+pub(crate) struct Slot {
+    pub peer: Rc<str>,
+    pub transport: Transport,
+    /// Taken by CONNECT: nothing needs them afterwards.
+    pub certificates: Cell<Option<Certificates>>,
+    /// CONNECT was refused, and that has been logged.
+    pub refused: Cell<bool>,
+    /// Number of the session in the worker's list.
+    number: OnceCell<u64>,
+    watch: Watch,
+}
+
+impl Slot {
+    pub(crate) fn new(
+        peer: impl Into<Rc<str>>,
+        transport: Transport,
+        certificates: Option<Certificates>,
+    ) -> Self {
+        Self {
+            peer: peer.into(),
+            transport,
+            certificates: Cell::new(certificates),
+            refused: Cell::new(false),
+            number: OnceCell::new(),
+            watch: Watch::default(),
+        }
+    }
+
+    /// A session is attached: it is counted, and watched for its end.
+    pub(crate) fn attached(&self, connection: &Rc<Connection>) {
+        let _ = self.number.set(connection.worker.add(connection));
+        self.watch.set(Rc::clone(connection));
+    }
+
+    pub(crate) fn poll_watch(&self, context: &mut Context<'_>) {
+        self.watch.poll(context);
+    }
+
+    pub(crate) fn number(&self) -> Option<u64> {
+        self.number.get().copied()
+    }
+}

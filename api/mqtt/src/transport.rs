@@ -1,0 +1,27 @@
+//! The transports below MQTT.
+
+use roost_edge::Protocol;
+
+/// How the bytes of a connection reach this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Transport {
+    Tls,
+    Tunnel,
+}
+
+impl Transport {
+    pub(crate) fn protocol(self) -> Protocol {
+        match self {
+            Self::Tls => Protocol::Mqtt,
+            Self::Tunnel => Protocol::MqttWebSocket,
+        }
+    }
+
+    /// Label of the metrics.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Tls => "tls",
+            Self::Tunnel => "websocket",
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! The hubs of a world, each with its clients: the first one, and in some worlds a second one that comes and goes.
+//!
+//! Operators at all nodes work towards a common [`Goal`]. A command of unknown outcome may take effect at any later
+//! time, so hubs are discovered in the nodes' meta states and not taken from the answers.
+
+mod operator;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_cluster::{FIRST_UNIT, NewUnit};
+use roost_model::{Incarnation, Level, NodeId, UnitId};
+
+use self::operator::Goal;
+use super::history::{Operation, Outcome};
+use super::node::SimNode;
+use super::random::Random;
+use super::workload::{Workload, new_processes};
+use super::world::{PARTITIONS, World};
+use super::{invariant, plan};
+
+/// Worlds in a hundred that get a second hub.
+const WITH_SECOND_HUB: u64 = 20;
+/// Between two looks at the meta states, in milliseconds.
+const DISCOVER_EVERY: u64 = 10;
+/// The longest life of a hub that is created after healing and is to be deleted, in milliseconds.
+const SHORT_LIFE: u64 = 500;
+
+/// The life of the second hub.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Schedule {
+    pub(super) partitions: u16,
+    /// Milliseconds from the forming of the cluster until operators ask for it.
+    pub(super) created_after: u64,
+    /// Milliseconds from its creation until operators delete it.
+    pub(super) deleted_after: Option<u64>,
+    /// Whether a hub of its name is created again after a deletion.
+    pub(super) recreated: bool,
+}
+
+/// All hubs that a world has or had.
+#[derive(Debug)]
+pub(super) struct SimHubs {
+    seed: u64,
+    hubs: BTreeMap<UnitId, SimHub>,
+    second: Option<(Schedule, NewUnit)>,
+    /// The world's time of the next creation.
+    create_at: Option<u64>,
+    /// The world's time of the next deletion.
+    delete_at: Option<(u64, UnitId)>,
+    goal: Arc<Mutex<Goal>>,
+    /// The processes that have an operator.
+    operated: BTreeMap<NodeId, Incarnation>,
+    /// Breaches that were found in meta states.
+    pub(super) breaches: BTreeSet<String>,
+}
+
+/// One hub and its clients.
+#[derive(Debug)]
+pub(super) struct SimHub {
+    pub(super) id: UnitId,
+    pub(super) partitions: u16,
+    pub(super) retention: Duration,
+    pub(super) workload: Workload,
+    /// The world's time from which operators delete it.
+    deleted_at: Option<u64>,
+}
+
+// === impl Schedule ===
+
+impl Schedule {
+    /// The schedule in the world of a seed that is broken for `duration`; none if it has one hub only.
+    pub(super) fn draw(seed: u64, duration: Duration) -> Option<Schedule> {
+        let mut random = Random::new(seed, "hubs");
+        let duration = duration.as_millis() as u64;
+        random.chance(WITH_SECOND_HUB).then(|| {
+            let created_after = if random.chance(40) {
+                0
+            } else {
+                random.between(0, duration * 2 / 3)
+            };
+            Schedule {
+                partitions: random.between(1, 3) as u16,
+                created_after,
+                deleted_after: random
+                    .chance(50)
+                    .then(|| random.between(0, duration - created_after)),
+                recreated: random.chance(70),
+            }
+        })
+    }
+}
+
+// === impl SimHubs ===
+
+impl SimHubs {
+    /// The hubs of a world whose cluster has just been formed.
+    pub(super) fn new(
+        seed: u64,
+        world: &World,
+        schedule: Option<Schedule>,
+    ) -> anyhow::Result<SimHubs> {
+        let first = SimHub {
+            id: FIRST_UNIT,
+            partitions: PARTITIONS,
+            retention: world.conditions.retention,
+            workload: Workload::new(
+                seed,
+                FIRST_UNIT,
+                world.history().clone(),
+                schedule.is_some(),
+            ),
+            deleted_at: None,
+        };
+        let unit = schedule.map(|schedule| plan::second_hub(schedule.partitions));
+        Ok(SimHubs {
+            seed,
+            hubs: BTreeMap::from([(FIRST_UNIT, first)]),
+            second: schedule.zip(unit.transpose()?),
+            create_at: schedule.map(|schedule| world.time.now() + schedule.created_after),
+            delete_at: None,
+            goal: Arc::default(),
+            operated: BTreeMap::new(),
+            breaches: BTreeSet::new(),
+        })
+    }
+
+    /// All hubs in the order of their creation, deleted ones included.
+    pub(super) fn all(&self) -> impl Iterator<Item = &SimHub> {
+        self.hubs.values()
+    }
+
+    /// The hubs that are not deleted.
+    pub(super) fn living(&self) -> impl Iterator<Item = &SimHub> {
+        self.all().filter(|hub| !hub.is_deleted())
+    }
+
+    /// Follows the schedule and registers devices, but starts no other clients. Returns whether every hub that can be
+    /// there by now has its devices.
+    pub(super) fn set_up(&mut self, world: &World) -> bool {
+        self.follow_schedule(world);
+        let mut is_set_up = !self.goal.lock().create || world.upgrade.is_on();
+        for hub in self.hubs.values_mut().filter(|hub| !hub.is_deleted()) {
+            is_set_up &= hub.workload.set_up(world);
+        }
+        is_set_up
+    }
+
+    /// Follows the schedule, and starts the clients of new hubs and new processes.
+    pub(super) fn follow(&mut self, world: &World) {
+        self.follow_schedule(world);
+        for hub in self.hubs.values_mut() {
+            hub.workload.follow(world);
+        }
+    }
+
+    /// Brings a pending deletion forward, so that a healed world does not wait for it.
+    pub(super) fn shorten_schedule(&mut self, world: &World) {
+        if let Some((at, _)) = &mut self.delete_at {
+            *at = world.time.now();
+        }
+        if let Some((schedule, _)) = &mut self.second {
+            schedule.deleted_after = schedule.deleted_after.map(|after| after.min(SHORT_LIFE));
+        }
+    }
+
+    /// Whether the schedule has come to its end, and every living hub has its devices.
+    pub(super) fn is_settled(&self) -> bool {
+        let is_pending =
+            self.create_at.is_some() || self.delete_at.is_some() || self.goal.lock().create;
+        !is_pending && self.living().all(|hub| hub.workload.is_set_up())
+    }
+
+    /// Clients of all hubs that have not ended.
+    pub(super) fn clients(&self) -> u64 {
+        self.all().map(|hub| hub.workload.clients()).sum()
+    }
+
+    /// Has the operators delete a hub, and create it again if the schedule says so.
+    pub(super) fn delete(&mut self, world: &World, id: UnitId) {
+        if let (Some(hub), Some((schedule, _))) = (self.hubs.get_mut(&id), &self.second) {
+            hub.deleted_at = Some(world.time.now());
+            *self.goal.lock() = Goal {
+                delete: Some(id),
+                create: schedule.recreated,
+            };
+        }
+    }
+
+    /// Everything that running nodes still have of deleted hubs, in words.
+    pub(super) fn leftovers(&self, world: &World) -> Vec<String> {
+        let mut found = Vec::new();
+        for hub in self.all().filter(|hub| hub.is_deleted()) {
+            for (id, node) in world.nodes.iter().filter(|(id, _)| world.stays(**id)) {
+                let left = invariant::leftovers(node, hub.id).join(", ");
+                if !left.is_empty() {
+                    found.push(format!(
+                        "hub {} is deleted, and node {id} has {left}",
+                        hub.id
+                    ));
+                }
+            }
+        }
+        found
+    }
+
+    /// Starts an operator in every new process. The release before has no commands for hubs.
+    fn start_operators(&mut self, world: &World) {
+        let Some((_, unit)) = &self.second else {
+            return;
+        };
+        for (node, services) in new_processes(world, FIRST_UNIT, &mut self.operated) {
+            if node.level() >= Level::HUBS {
+                let (goal, history) = (Arc::clone(&self.goal), world.history().clone());
+                node.spawn(operator::run(services, goal, unit.clone(), history));
+            }
+        }
+    }
+
+    fn follow_schedule(&mut self, world: &World) {
+        let Some((schedule, _)) = self.second else {
+            return;
+        };
+        let now = world.time.now();
+        if self.create_at.take_if(|at| *at <= now).is_some() {
+            self.goal.lock().create = true;
+        }
+        if let Some((_, hub)) = self.delete_at.take_if(|(at, _)| *at <= now) {
+            self.delete(world, hub);
+        }
+        self.start_operators(world);
+        if now.is_multiple_of(DISCOVER_EVERY) {
+            self.discover(world, schedule);
+        }
+    }
+
+    fn discover(&mut self, world: &World, schedule: Schedule) {
+        for services in world.nodes.values().filter_map(SimNode::services) {
+            let meta = services.hubs.cluster().meta().borrow().clone();
+            self.breaches.extend(invariant::check_meta(&meta));
+            for id in meta.units.keys() {
+                if !self.hubs.contains_key(id) {
+                    self.add(world, *id, schedule);
+                }
+            }
+        }
+    }
+
+    fn add(&mut self, world: &World, id: UnitId, schedule: Schedule) {
+        let history = world.history().for_hub(id);
+        history.note(format_args!(
+            "created with {} partitions",
+            schedule.partitions
+        ));
+        self.goal.lock().create = false;
+        if self.hubs.len() == 1 {
+            self.delete_at = schedule
+                .deleted_after
+                .map(|after| (world.time.now() + after, id));
+        }
+        let hub = SimHub {
+            id,
+            partitions: schedule.partitions,
+            retention: plan::FOREVER,
+            workload: Workload::new(self.seed, id, history, true),
+            deleted_at: None,
+        };
+        self.hubs.insert(id, hub);
+    }
+}
+
+// === impl SimHub ===
+
+impl SimHub {
+    /// Whether it is deleted, or operators are deleting it.
+    pub(super) fn is_deleted(&self) -> bool {
+        self.deleted_at.is_some()
+    }
+
+    /// The operations of its clients. A refusal during the deletion counts as an unknown outcome: it also ends calls
+    /// whose writes were done.
+    pub(super) fn operations(&self) -> Vec<Operation> {
+        let mut operations = self.workload.history().operations();
+        for operation in &mut operations {
+            let is_late = self
+                .deleted_at
+                .is_some_and(|at| operation.answered_at >= at);
+            if is_late && matches!(operation.outcome, Outcome::Refused(_)) {
+                operation.outcome = Outcome::Unknown;
+            }
+        }
+        operations
+    }
+
+    /// Adds the hub to the texts of breaches.
+    pub(super) fn label(&self, breaches: Vec<String>) -> impl Iterator<Item = String> {
+        breaches
+            .into_iter()
+            .map(|breach| format!("{breach} (hub {})", self.id))
+    }
+}

@@ -1,0 +1,216 @@
+//! No hub sees another's events, twins, messages, methods, keys or sessions, and a deleted hub leaves nothing behind.
+//!
+//! All hubs have devices of the same names. Every value that a client writes is a number from its hub's own range, so a
+//! value that is read tells where it came from.
+
+use std::collections::BTreeSet;
+
+use roost_cluster::{MetaState, partition_group};
+use roost_engine::TableId;
+use roost_model::{Level, PartitionId, UnitId};
+
+use crate::sim::audit::Audit;
+use crate::sim::history::{Call, Operation, Value};
+use crate::sim::node::SimNode;
+use crate::sim::workload::hub_of_value;
+
+pub(super) fn check(hub: UnitId, operations: &[Operation], audit: &Audit) -> Vec<String> {
+    let events = audit.events.values().map(|event| ("event", event.number));
+    let messages = audit.waiting.iter().chain(&audit.dead_letters);
+    let seen = events
+        .chain(messages.map(|message| ("message", *message)))
+        .chain(operations.iter().flat_map(values_seen));
+    let values = seen
+        .filter(|(_, value)| hub_of_value(*value) != hub)
+        .map(|(kind, value)| format!("{kind} {value} is of hub {}", hub_of_value(value)));
+    let sessions = operations
+        .iter()
+        .filter(|operation| operation.value().is_some())
+        .map(|operation| &operation.call)
+        .filter(|call| {
+            matches!(
+                call,
+                Call::AttachWithForeignKey { .. } | Call::SeeForeignSession { .. }
+            )
+        })
+        .map(|call| format!("a client could {call}"));
+    values.chain(sessions).collect()
+}
+
+/// The values that the hub gave to a client in an operation, each with its kind.
+fn values_seen(operation: &Operation) -> Vec<(&'static str, u64)> {
+    match (&operation.call, operation.value()) {
+        (Call::Perform { number, .. }, _) | (_, Some(Value::Answer(number))) => {
+            vec![("method", *number)]
+        }
+        (Call::Deliver { message, .. }, _) | (_, Some(Value::Message(Some(message)))) => {
+            vec![("message", *message)]
+        }
+        (_, Some(Value::Versioned { value, .. })) => {
+            value.iter().map(|value| ("value", *value)).collect()
+        }
+        (_, Some(Value::Feedback(ends))) => {
+            ends.iter().map(|end| ("feedback", end.message)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Checks that hubs have different names, and that there is only one before the upgrade is finished.
+pub(in crate::sim) fn check_meta(meta: &MetaState) -> Option<String> {
+    let hubs = meta.units.len();
+    if hubs > 1 && meta.level < Level::HUBS {
+        return Some(format!("there are {hubs} hubs at level {}", meta.level));
+    }
+    let names: BTreeSet<&str> = meta
+        .units
+        .values()
+        .map(|unit| unit.settings.configuration.name.as_str())
+        .collect();
+    (names.len() < hubs).then(|| format!("{hubs} hubs share the names {names:?}"))
+}
+
+/// Everything that a running node has of a hub, in memory and in its databases.
+pub(in crate::sim) fn leftovers(node: &SimNode, hub: UnitId) -> Vec<String> {
+    let (Some(services), Some(storage)) = (node.services(), node.storage()) else {
+        return Vec::new();
+    };
+    let mut left = Vec::new();
+    if services.hubs.cluster().hub(hub).is_some() {
+        left.push("its record".to_owned());
+    }
+    if services.hubs.get(hub).is_some() {
+        left.push("its actors".to_owned());
+    }
+    let [first, end] = [hub, UnitId(hub.0 + 1)].map(|hub| partition_group(hub, PartitionId(0)));
+    if storage
+        .log()
+        .groups()
+        .iter()
+        .any(|group| (first..end).contains(group))
+    {
+        left.push("a log".to_owned());
+    }
+    let stored = roost_partition::stored_units(storage.state());
+    if !stored.is_ok_and(|stored| !stored.contains(&hub)) {
+        left.push("its storage".to_owned());
+    }
+    // The keys of a partition begin with its group.
+    let (from, to) = (first.0.to_be_bytes(), end.0.to_be_bytes());
+    for (id, table) in roost_partition::tables().iter().enumerate() {
+        if !matches!(
+            storage.state().first_from(TableId(id), &from, &to),
+            Ok(None)
+        ) {
+            left.push(format!("rows in table {}", table.name));
+        }
+    }
+    left
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_cluster::{FIRST_UNIT, UnitRecord};
+    use roost_model::{ConnectionEpoch, ErrorCode, FeedbackStatus, Timestamp};
+
+    use super::*;
+    use crate::sim::history::{End, Outcome, Register};
+    use crate::sim::invariant::testing::Story;
+    use crate::sim::plan;
+
+    const SECOND: UnitId = UnitId(FIRST_UNIT.0 + 1);
+
+    fn device() -> String {
+        "d".to_owned()
+    }
+
+    /// The number of breaches if the story happened in the first hub, and if it happened in the second.
+    fn breaches(story: &Story, audit: &Audit) -> [usize; 2] {
+        [FIRST_UNIT, SECOND].map(|hub| check(hub, &story.operations(), audit).len())
+    }
+
+    #[test]
+    fn a_value_of_the_first_hub_is_a_breach_wherever_a_client_of_the_second_gets_it() {
+        let end = End {
+            message: 1,
+            status: FeedbackStatus::Success,
+            at: Timestamp::NEVER,
+        };
+        let read = Call::Read {
+            register: Register::Twin,
+            device: device(),
+        };
+        let deliver = Call::Deliver {
+            device: device(),
+            epoch: ConnectionEpoch(1),
+            message: 1,
+        };
+        let perform = Call::Perform {
+            device: device(),
+            number: 1,
+        };
+        let invoke = Call::Invoke {
+            device: device(),
+            number: 1,
+        };
+        let twin = Value::Versioned {
+            version: 2,
+            value: Some(1),
+        };
+        for (call, value) in [
+            (read, twin),
+            (deliver, Value::Nothing),
+            (perform, Value::Nothing),
+            (invoke, Value::Answer(1)),
+            (Call::Receive { device: device() }, Value::Message(Some(1))),
+            (Call::ReceiveFeedback, Value::Feedback(vec![end])),
+        ] {
+            let story = Story::new();
+            story.begin(call.clone()).end(Outcome::Done(value));
+            assert_eq!(breaches(&story, &Audit::default()), [0, 1], "{call}");
+        }
+    }
+
+    #[test]
+    fn events_and_messages_that_are_stored_in_another_hub_are_breaches() {
+        let story = Story::new();
+        let mut audit = story.stored(1);
+        audit.waiting.insert(2);
+        audit.dead_letters.insert(3);
+        assert_eq!(breaches(&story, &audit), [0, 3]);
+    }
+
+    #[test]
+    fn a_foreign_key_that_is_accepted_and_a_foreign_session_that_is_seen_are_breaches() {
+        let (story, audit) = (Story::new(), Audit::default());
+        let attach = Call::AttachWithForeignKey {
+            device: device(),
+            key_of: UnitId(9),
+        };
+        story
+            .begin(attach.clone())
+            .end(Outcome::Refused(ErrorCode::IotHubUnauthorized));
+        assert_eq!(breaches(&story, &audit), [0, 0]);
+        story.done(attach);
+        assert_eq!(breaches(&story, &audit), [1, 1]);
+        story.done(Call::SeeForeignSession { device: device() });
+        assert_eq!(breaches(&story, &audit), [2, 2]);
+    }
+
+    #[test]
+    fn a_second_hub_is_a_breach_before_the_upgrade_and_under_a_name_that_is_taken() {
+        let unit = UnitRecord {
+            replication: 1,
+            placement: Vec::new(),
+            initial: Vec::new(),
+            settings: plan::second_hub(1).unwrap().settings,
+        };
+        let mut meta = MetaState::default();
+        meta.units.insert(FIRST_UNIT, unit.clone());
+        assert_eq!(check_meta(&meta), None);
+        meta.units.insert(SECOND, unit);
+        assert!(check_meta(&meta).unwrap().contains("at level 1"));
+        meta.level = Level::HUBS;
+        assert!(check_meta(&meta).unwrap().contains("share the names"));
+    }
+}

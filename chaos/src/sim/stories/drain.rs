@@ -1,0 +1,62 @@
+//! Devices that go, and devices that never came.
+
+use bytes::Bytes;
+use roost_edge::Departure;
+use roost_model::{Event, MessageSource, SequenceNumber};
+
+use super::*;
+
+/// The telemetry of a partition, as a node's replica has it.
+fn said(world: &World, node: NodeId, partition: PartitionId) -> Vec<Bytes> {
+    let services = world.nodes[&node].services().unwrap();
+    let handle = services.system.unit().partition(partition).unwrap();
+    let batches = handle.reader().events(SequenceNumber(0), 1000, usize::MAX);
+    let records = batches.unwrap();
+    let records = records.iter().flatten().map(|record| record.unwrap().1);
+    let telemetry = records.filter(|record| record.source() == MessageSource::Telemetry);
+    telemetry
+        .map(|record| record.event().unwrap().body)
+        .collect()
+}
+
+#[test]
+fn what_a_device_said_before_it_left_is_stored_although_nobody_led() {
+    let _in_place = InPlace::enter();
+    let (mut world, leader, edge, session) = connected(1, "farewell");
+    let partition = partition_of(&device().device, PARTITIONS);
+    world.crash(leader, Loss::Nothing).unwrap();
+    let last: Vec<Bytes> = ["a", "b", "c"].map(Bytes::from).into();
+    let words = last.clone();
+    let left = done(&world.nodes[&edge], async move {
+        for body in words {
+            let event = Event {
+                body,
+                ..Event::default()
+            };
+            session.send(event).await.unwrap();
+        }
+        session.detach(Departure::Clean).await;
+    });
+    assert!(world.run_until(LIMIT, |_| left.lock().is_some()).unwrap());
+    let is_said = |world: &mut World| said(world, edge, partition) == last;
+    assert!(world.run_until(LIMIT, is_said).unwrap());
+}
+
+#[test]
+fn a_session_that_its_edge_never_heard_of_does_not_stay() {
+    let _in_place = InPlace::enter();
+    let (mut world, workload) = inhabited(1, "unheard");
+    let (leader, edge) = leader_and_edge(&world);
+    let options = options(device(), workload.credential(0));
+    let node = &world.nodes[&edge];
+    let devices = node.services().unwrap().system.devices();
+    node.spawn(async move {
+        // Too short for an answer, and long enough to ask.
+        let patience = Duration::from_millis(1);
+        let attached = tokio::time::timeout(patience, devices.attach(options)).await;
+        assert!(attached.is_err());
+    });
+    let is_held = |world: &World| held(world, leader, &device()).is_some();
+    assert!(world.run_until(LIMIT, |world| is_held(world)).unwrap());
+    assert!(world.run_until(LIMIT, |world| !is_held(world)).unwrap());
+}

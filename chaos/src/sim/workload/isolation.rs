@@ -1,0 +1,85 @@
+//! Clients that would notice if hubs shared keys or sessions.
+
+use roost_cluster::FIRST_UNIT;
+use roost_edge::{Credential, Departure};
+use roost_model::UnitId;
+
+use super::{Client, Device, FAR_FUTURE, register, telemetry};
+use crate::sim::history::{Call, Outcome, Value};
+
+/// A device that all hubs register, and that never connects to the first one.
+const RESIDENT: &str = "resident";
+
+/// Connects devices with the keys of their namesakes in other hubs, deleted ones included.
+pub(super) async fn try_foreign_keys(mut client: Client) {
+    while !client.is_stopping() {
+        let device = client.pick_device();
+        // Never the key of a successor: that one is right as soon as the name has passed on.
+        let key_of = match client.shared.hub {
+            FIRST_UNIT => u64::from(FIRST_UNIT.0) + client.random.between(1, 2),
+            UnitId(own) => client
+                .random
+                .between(FIRST_UNIT.0.into(), u64::from(own) - 1),
+        };
+        let key_of = UnitId(key_of as u16);
+        let Ok(mut namesake) = Device::new(key_of, &device.name) else {
+            return;
+        };
+        // The token names this hub or the other one.
+        if client.random.chance(50) {
+            namesake.host = device.host;
+        }
+        let credential = Credential::Sas(namesake.token(FAR_FUTURE));
+        let request = telemetry::connect_request(&client, &device.identity, credential);
+        let open = client.begin(Call::AttachWithForeignKey {
+            device: device.name,
+            key_of,
+        });
+        let session = client.services.edge.connect(request).await;
+        open.end(Outcome::of(
+            session.map(|session| Value::Session(session.epoch())),
+        ));
+        client.idle(800).await;
+    }
+}
+
+/// Keeps the resident connected to a further hub; in the first hub, watches that it never appears connected.
+pub(super) async fn hold_or_watch_session(mut client: Client) {
+    let Some(device) = register(&client, RESIDENT).await else {
+        return;
+    };
+    while !client.is_stopping() {
+        if client.shared.hub == FIRST_UNIT {
+            watch_session(&client, &device).await;
+        } else {
+            hold_session(&client, &device).await;
+        }
+        client.idle(800).await;
+    }
+}
+
+async fn watch_session(client: &Client, device: &Device) {
+    let view = client
+        .services
+        .system
+        .hub()
+        .identity(&device.identity)
+        .await;
+    if view.is_ok_and(|view| view.connected) {
+        let device = device.name.clone();
+        client
+            .begin(Call::SeeForeignSession { device })
+            .end(Outcome::Done(Value::Nothing));
+    }
+}
+
+/// The clients of a deleted hub are never stopped, so this one is reported as stuck if its session outlives the hub.
+async fn hold_session(client: &Client, device: &Device) {
+    if let Some(session) = telemetry::attach(client, device).await {
+        tokio::select! {
+            _ = session.closed() => {}
+            () = client.stopped() => {}
+        }
+        session.detach(Departure::Clean).await;
+    }
+}

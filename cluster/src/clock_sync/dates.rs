@@ -1,0 +1,49 @@
+//! Events that are dated in the future: an earlier release let one wrong clock date them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use humantime_serde::re::humantime::format_duration;
+use roost_engine::GroupId;
+
+use crate::clock::Clock as _;
+use crate::metrics;
+use crate::shared::Shared;
+
+/// Clocks that are right differ by less.
+const TOLERATED: Duration = Duration::from_secs(10);
+
+/// The partitions that were named.
+#[derive(Debug, Default)]
+pub(super) struct Dates {
+    told: BTreeSet<GroupId>,
+}
+
+// === impl Dates ===
+
+impl Dates {
+    /// Compares the newest event of each replica with the time.
+    pub(super) fn check(&mut self, shared: &Shared) {
+        let now = shared.clock.now();
+        let meta = shared.meta_state();
+        for partition in shared.partitions() {
+            let Some(hub) = meta.hub_name(partition.unit()) else {
+                continue;
+            };
+            let newest = partition.reader().bounds().last_enqueued_at;
+            let ahead = newest.since(now);
+            let id = partition.inner.group.id;
+            metrics::dated_ahead(hub, partition.id(), ahead);
+            if ahead <= TOLERATED {
+                self.told.remove(&id);
+            } else if self.told.insert(id) {
+                tracing::error!(
+                    "{} has events dated {} ahead; new ones get that date until then, and are kept \
+                     for so much longer",
+                    meta.group_name(id),
+                    format_duration(Duration::from_secs(ahead.as_secs()))
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! One hub of the cluster, as the layer above uses it: its partitions, and messages to itself at other nodes.
+//!
+//! A message of the first hub travels as the first release sent it. That of any other hub travels in an envelope,
+//! `[unit u16][kind u8][message]`, so the layer above names no hub in its own messages and cannot mix two up.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use roost_model::{HubName, NodeId, PartitionId, UnitId};
+use tokio::sync::watch;
+
+use crate::hosted_unit::HostedUnit;
+use crate::ids::FIRST_UNIT;
+use crate::message_kinds;
+use crate::partition::PartitionHandle;
+use crate::refusal::{MALFORMED, NOT_READY, refused};
+use crate::rpc::{CallError, Lane, Refused, Stream};
+use crate::service::Service;
+use crate::shared::{Cluster, Shared};
+
+/// A node's handle to one hub. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Hub {
+    cluster: Cluster,
+    pub(crate) local: Arc<HostedUnit>,
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// The hub with this number, unless it was deleted or this node does not know of it yet.
+    pub fn hub(&self, id: UnitId) -> Option<Hub> {
+        Some(Hub {
+            local: self.shared.unit(id)?,
+            cluster: self.clone(),
+        })
+    }
+
+    /// The hub with which the cluster was formed, or will be.
+    pub fn first_hub(&self) -> Hub {
+        Hub {
+            local: self.shared.first_unit.clone(),
+            cluster: self.clone(),
+        }
+    }
+
+    /// All hubs, the oldest first; none before the cluster is formed.
+    pub fn hubs(&self) -> Vec<Hub> {
+        let meta = self.shared.meta_state();
+        meta.units.keys().filter_map(|id| self.hub(*id)).collect()
+    }
+
+    /// The hub that a message is for, with the kind and the bytes inside its envelope.
+    pub(crate) fn open_envelope(
+        &self,
+        kind: u8,
+        mut message: Bytes,
+    ) -> Result<(Hub, u8, Bytes), Refused> {
+        if kind != message_kinds::HUB_ENVELOPE {
+            return Ok((self.first_hub(), kind, message));
+        }
+        let malformed = |error| refused(MALFORMED, error);
+        let id = UnitId(message.try_get_u16_le().map_err(malformed)?);
+        let kind = message.try_get_u8().map_err(malformed)?;
+        let hub = self
+            .hub(id)
+            .ok_or_else(|| refused(NOT_READY, "the node does not know the hub"))?;
+        Ok((hub, kind, message))
+    }
+}
+
+// === impl Hub ===
+
+impl Hub {
+    /// The hub's number, which no other hub of this cluster has had or will have.
+    pub fn id(&self) -> UnitId {
+        self.local.id
+    }
+
+    /// The cluster in which it lives.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// Its current name; none before the cluster is formed and after the hub's deletion.
+    pub fn name(&self) -> Option<HubName> {
+        self.shared()
+            .meta_state
+            .borrow()
+            .hub_name(self.id())
+            .cloned()
+    }
+
+    /// Its name for the label `hub` of metrics and log lines; empty when it has none.
+    pub fn label(&self) -> String {
+        self.name().map(String::from).unwrap_or_default()
+    }
+
+    /// The replica of a partition, if this node hosts one.
+    pub fn partition(&self, partition: PartitionId) -> Option<PartitionHandle> {
+        self.local.replica(partition)
+    }
+
+    /// All replicas that this node hosts.
+    pub fn partitions(&self) -> Vec<PartitionHandle> {
+        self.local.replicas()
+    }
+
+    /// Changes whenever a replica is opened or closed.
+    pub fn hosting(&self) -> watch::Receiver<u64> {
+        self.local.changes.subscribe()
+    }
+
+    /// Sets the receiver of this hub's calls and streams; once.
+    pub fn serve(&self, service: Arc<dyn Service>) {
+        self.local.set_service(service);
+    }
+
+    /// Calls this hub's [`Service`] on another node.
+    ///
+    /// # Errors
+    /// [`CallError`]; a call to this node itself is [`CallError::Unreachable`].
+    pub async fn call(
+        &self,
+        to: NodeId,
+        payload: Bytes,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
+        let (kind, payload) = self.envelope(message_kinds::SERVICE_CALL, payload);
+        self.shared()
+            .network
+            .call(to, kind, payload, deadline)
+            .await
+    }
+
+    /// Opens a stream to this hub's [`Service`] on another node.
+    ///
+    /// # Errors
+    /// [`CallError`] when the peer cannot be reached.
+    pub async fn open(&self, to: NodeId, header: Bytes) -> Result<Stream, CallError> {
+        let (kind, header) = self.envelope(message_kinds::SERVICE_STREAM, header);
+        self.shared()
+            .network
+            .open(to, Lane::Control, kind, header)
+            .await
+    }
+
+    /// Whether the hub was deleted.
+    pub fn is_deleted(&self) -> bool {
+        self.shared().meta_state.borrow().is_deleted(self.id())
+    }
+
+    /// Waits until the hub is deleted.
+    pub async fn deleted(&self) {
+        self.local.deleted.cancelled().await;
+    }
+
+    /// Runs a task until it ends or the hub is deleted.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(
+            self.local
+                .deleted
+                .child_token()
+                .run_until_cancelled_owned(task),
+        );
+    }
+
+    /// The kind and the bytes with which a message of this hub travels.
+    pub(crate) fn envelope(&self, kind: u8, message: Bytes) -> (u8, Bytes) {
+        if self.id() == FIRST_UNIT {
+            return (kind, message);
+        }
+        let parts = [&self.id().0.to_le_bytes()[..], &[kind], &message];
+        (message_kinds::HUB_ENVELOPE, parts.concat().into())
+    }
+
+    pub(crate) fn shared(&self) -> &Arc<Shared> {
+        self.cluster.shared()
+    }
+}

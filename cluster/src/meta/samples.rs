@@ -1,0 +1,41 @@
+//! Meta states for tests.
+
+use roost_model::{HubConfiguration, HubName, Level, NodeId};
+
+use super::{HubSettings, MetaCommand, MetaState, NewUnit};
+use crate::hub_admin::new_cluster_key;
+
+/// A hub with three copies and one random key.
+pub(crate) fn new_unit(name: &str, partitions: u16) -> Box<NewUnit> {
+    let configuration = HubConfiguration::new(HubName::parse(name).unwrap());
+    let policies = [("owner".to_owned(), new_cluster_key())];
+    Box::new(NewUnit {
+        partitions,
+        replication: 3,
+        settings: HubSettings::new(configuration, policies.into()),
+    })
+}
+
+/// Three nodes with the hubs `hub0.local`, `hub1.local` and so on, of so many partitions each.
+pub(crate) fn with_hubs(partitions: &[u16]) -> MetaState {
+    let mut state = MetaState {
+        level: Level::HUBS,
+        cluster_key: Some(new_cluster_key()),
+        ..MetaState::default()
+    };
+    for (number, partitions) in partitions.iter().enumerate() {
+        let unit = new_unit(&format!("hub{number}.local"), *partitions);
+        let command = match number {
+            0 => MetaCommand::Form {
+                cluster: 7,
+                nodes: [1, 2, 3]
+                    .map(|id| (NodeId(id), format!("node{id}:7600")))
+                    .into(),
+                unit,
+            },
+            _ => MetaCommand::CreateUnit(unit),
+        };
+        state.try_apply(command).unwrap();
+    }
+    state
+}

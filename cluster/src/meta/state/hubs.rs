@@ -1,0 +1,181 @@
+//! The rules for several hubs in one cluster: names are unique, numbers are never reused.
+
+use roost_engine::GroupId;
+use roost_model::limits::MAX_PARTITIONS;
+use roost_model::{HubConfiguration, HubName, NodeId, PartitionId, SharedAccessPolicy, UnitId};
+
+use super::{MetaState, UnitRecord};
+use crate::ids::{FIRST_UNIT, LAST_UNIT, partition_group, partition_of_group};
+use crate::meta::command::NewUnit;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::settings::HubCertificate;
+use crate::placement::{self, Load};
+
+/// The settings of all hubs are one row, which every change writes anew.
+const MAX_HUBS: usize = 100;
+/// A partition takes up to three of the 4,096 streams between two nodes.
+const MAX_CLUSTER_PARTITIONS: usize = 1024;
+
+impl MetaState {
+    /// The hub with this name or alias, as a client writes it: in any case, with or without a port.
+    pub fn hub_named(&self, host: &str) -> Option<UnitId> {
+        let is_named = |unit: &UnitRecord| unit.settings.hosts().any(|name| name.matches(host));
+        let mut units = self.units.iter();
+        units.find_map(|(id, unit)| is_named(unit).then_some(*id))
+    }
+
+    /// The name of a hub.
+    pub fn hub_name(&self, unit: UnitId) -> Option<&HubName> {
+        Some(&self.units.get(&unit)?.settings.configuration.name)
+    }
+
+    /// Whether a hub was there and is gone. A state that lags, as after a crash, also lacks hubs that are still to
+    /// come, and their data must stay.
+    pub fn is_deleted(&self, unit: UnitId) -> bool {
+        unit != FIRST_UNIT && unit <= self.last_unit && !self.units.contains_key(&unit)
+    }
+
+    /// The partitions of all hubs with the nodes that should hold them.
+    pub(crate) fn placements(&self) -> impl Iterator<Item = (UnitId, PartitionId, &[NodeId])> {
+        self.units.iter().flat_map(|(id, unit)| {
+            let numbered = (0..).zip(&unit.placement);
+            numbered.map(|(number, nodes)| (*id, PartitionId(number), nodes.as_slice()))
+        })
+    }
+
+    /// The groups of all hubs' partitions.
+    pub(crate) fn partition_groups(&self) -> impl Iterator<Item = GroupId> {
+        self.placements()
+            .map(|(unit, partition, _)| partition_group(unit, partition))
+    }
+
+    /// A group in messages: `the meta group`, `partition 3`, and beside other hubs `partition 3 of b.example`.
+    pub(crate) fn group_name(&self, group: GroupId) -> String {
+        match partition_of_group(group) {
+            None => "the meta group".to_owned(),
+            Some((unit, partition)) => format!("partition {partition}{}", self.hub_suffix(unit)),
+        }
+    }
+
+    /// ` of b.example`; empty for the only hub.
+    pub(crate) fn hub_suffix(&self, unit: UnitId) -> String {
+        let name = self.hub_name(unit).filter(|_| self.units.len() > 1);
+        name.map(|name| format!(" of {name}")).unwrap_or_default()
+    }
+
+    pub(super) fn create_unit(&mut self, unit: NewUnit) -> Result<MetaOutcome, MetaRejection> {
+        if self.cluster_key.is_none() {
+            return Err(MetaRejection::NoClusterKey);
+        }
+        // Keys are random, so equal settings mean that this very command comes a second time.
+        if self
+            .units
+            .values()
+            .any(|known| known.settings == unit.settings)
+        {
+            return Ok(MetaOutcome::Revised(self.revision));
+        }
+        self.check_names_are_free(None, &unit.settings.configuration)?;
+        if !(1..=MAX_PARTITIONS).contains(&unit.partitions) || unit.replication == 0 {
+            return Err(MetaRejection::InvalidShape);
+        }
+        if self.units.len() >= MAX_HUBS {
+            return Err(MetaRejection::TooManyHubs(MAX_HUBS));
+        }
+        if self.placements().count() + usize::from(unit.partitions) > MAX_CLUSTER_PARTITIONS {
+            return Err(MetaRejection::TooManyPartitions(MAX_CLUSTER_PARTITIONS));
+        }
+        if self.last_unit == LAST_UNIT {
+            return Err(MetaRejection::UnitIdsUsedUp);
+        }
+        self.insert_unit(UnitId(self.last_unit.0 + 1), unit);
+        Ok(self.next_revision())
+    }
+
+    /// Refuses a hub that would begin with a partition without a majority. Its voters could never be changed.
+    pub(crate) fn check_majorities(
+        &self,
+        unit: &NewUnit,
+        is_up: impl Fn(NodeId) -> bool,
+    ) -> Result<(), MetaRejection> {
+        for nodes in self.first_placement(unit) {
+            let down: Vec<_> = nodes.iter().filter(|node| !is_up(**node)).collect();
+            if let Some(node) = down.first().filter(|_| down.len() * 2 >= nodes.len()) {
+                return Err(MetaRejection::NodeIsDown(**node));
+            }
+        }
+        Ok(())
+    }
+
+    fn first_placement(&self, unit: &NewUnit) -> Vec<Vec<NodeId>> {
+        let mut load = Load::new(self.nodes.keys().copied());
+        self.units
+            .values()
+            .for_each(|other| load.add(&other.placement));
+        let unplaced = vec![Vec::new(); usize::from(unit.partitions)];
+        placement::plan(&unplaced, &load, unit.replication)
+    }
+
+    pub(super) fn insert_unit(&mut self, id: UnitId, unit: NewUnit) {
+        let placement = self.first_placement(&unit);
+        let record = UnitRecord {
+            replication: unit.replication,
+            initial: placement.clone(),
+            placement,
+            settings: unit.settings,
+        };
+        self.units.insert(id, record);
+        self.last_unit = id;
+    }
+
+    pub(super) fn delete_unit(&mut self, unit: UnitId) -> Result<MetaOutcome, MetaRejection> {
+        if unit == FIRST_UNIT {
+            return Err(MetaRejection::FirstHub);
+        }
+        if unit > self.last_unit {
+            return Err(MetaRejection::UnknownUnit);
+        }
+        self.units.remove(&unit);
+        self.certificates.remove(&unit);
+        Ok(self.next_revision())
+    }
+
+    pub(super) fn set_cluster_key(&mut self, key: SharedAccessPolicy) -> MetaOutcome {
+        self.cluster_key = Some(key);
+        self.next_revision()
+    }
+
+    pub(super) fn set_certificate(
+        &mut self,
+        unit: UnitId,
+        certificate: Option<HubCertificate>,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        self.settings(unit)?;
+        match certificate {
+            Some(certificate) => self.certificates.insert(unit, certificate),
+            None => self.certificates.remove(&unit),
+        };
+        Ok(self.next_revision())
+    }
+
+    /// Refuses a name or alias that a hub other than `own` has.
+    pub(super) fn check_names_are_free(
+        &self,
+        own: Option<UnitId>,
+        configuration: &HubConfiguration,
+    ) -> Result<(), MetaRejection> {
+        let is_taken = |name: &&HubName| {
+            self.hub_named(name.as_str())
+                .is_some_and(|hub| Some(hub) != own)
+        };
+        match configuration.hosts().find(is_taken) {
+            Some(name) => Err(MetaRejection::NameTaken(name.to_string())),
+            None => Ok(()),
+        }
+    }
+
+    fn next_revision(&mut self) -> MetaOutcome {
+        self.revision += 1;
+        MetaOutcome::Revised(self.revision)
+    }
+}

@@ -1,0 +1,213 @@
+//! The state that the tasks of this layer share on one node.
+
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+
+use futures::FutureExt as _;
+use parking_lot::{Mutex, RwLock};
+use roost_engine::GroupId;
+use roost_model::{Incarnation, Level, NodeId, UnitId};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::clock::Clock;
+use crate::config::ClusterConfig;
+use crate::confirm::Confirmer;
+use crate::group::{Group, Host};
+use crate::hosted_unit::HostedUnit;
+use crate::ids::partition_of_group;
+use crate::meta::MetaState;
+use crate::partition::PartitionHandle;
+use crate::raft::machine::Machine;
+use crate::raft::server::RaftServer;
+use crate::rpc::{ClusterIdentity, Network};
+use crate::storage::Storage;
+use crate::time::ClusterClock;
+
+/// A running node's handle to the cluster. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Cluster {
+    pub(crate) shared: Arc<Shared>,
+}
+
+/// The node's storage, links, replicas and view of the meta state.
+pub(crate) struct Shared {
+    pub(crate) me: NodeId,
+    pub(crate) config: ClusterConfig,
+    pub(crate) clock: Arc<ClusterClock>,
+    /// The same, for the layers above.
+    pub(crate) time: Arc<dyn Clock>,
+    pub(crate) storage: Storage,
+    pub(crate) network: Network,
+    pub(crate) server: RaftServer,
+    /// Asks the other nodes whether this one still leads.
+    pub(crate) confirmer: Arc<Confirmer>,
+    pub(crate) meta: OnceLock<Group>,
+    pub(crate) meta_state: watch::Receiver<Arc<MetaState>>,
+    /// The first hub, which is there before the cluster is formed. It stands in `units`, too.
+    pub(crate) first_unit: Arc<HostedUnit>,
+    /// A deleted hub stays until its replicas have stopped.
+    pub(crate) units: RwLock<BTreeMap<UnitId, Arc<HostedUnit>>>,
+    /// The newest hub at the time when this start of the node was let in.
+    pub(crate) last_unit_at_start: OnceLock<UnitId>,
+    /// Nodes that said in which incarnation they are stopping.
+    pub(crate) leaving: Mutex<BTreeMap<NodeId, Incarnation>>,
+    /// When each group was last seen with a leader.
+    pub(crate) last_led: Mutex<BTreeMap<GroupId, Instant>>,
+    pub(crate) failed: watch::Sender<Option<String>>,
+    pub(crate) stop: CancellationToken,
+}
+
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Shared")
+            .field("me", &self.me)
+            .finish_non_exhaustive()
+    }
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    pub(crate) fn shared(&self) -> &Arc<Shared> {
+        &self.shared
+    }
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// The meta state of the moment.
+    pub(crate) fn meta_state(&self) -> Arc<MetaState> {
+        self.meta_state.borrow().clone()
+    }
+
+    pub(crate) fn meta_group(&self) -> Option<&Group> {
+        self.meta.get()
+    }
+
+    pub(crate) async fn meta_initialized(&self) -> bool {
+        match self.meta_group() {
+            None => false,
+            Some(group) => group.raft.is_initialized().await.unwrap_or(false),
+        }
+    }
+
+    /// This node's part of a hub; none if the meta state has no such hub.
+    pub(crate) fn unit(&self, id: UnitId) -> Option<Arc<HostedUnit>> {
+        if id == self.first_unit.id {
+            return Some(self.first_unit.clone());
+        }
+        self.meta_state.borrow().units.get(&id)?;
+        if let Some(unit) = self.units.read().get(&id) {
+            return Some(unit.clone());
+        }
+        let mut units = self.units.write();
+        Some(
+            units
+                .entry(id)
+                .or_insert_with(|| HostedUnit::new(id))
+                .clone(),
+        )
+    }
+
+    /// The replicas of all hubs' partitions on this node.
+    pub(crate) fn partitions(&self) -> Vec<PartitionHandle> {
+        let units = self.units.read();
+        units.values().flat_map(|unit| unit.replicas()).collect()
+    }
+
+    /// Every replica on this node, the meta group's included.
+    pub(crate) fn groups(&self) -> Vec<Group> {
+        let partitions = self.partitions().into_iter();
+        let partitions = partitions.map(|partition| partition.inner.group.clone());
+        self.meta_group()
+            .cloned()
+            .into_iter()
+            .chain(partitions)
+            .collect()
+    }
+
+    /// This node's replica of a group.
+    pub(crate) fn group(&self, id: GroupId) -> Option<Group> {
+        let Some((unit, partition)) = partition_of_group(id) else {
+            return self.meta_group().cloned();
+        };
+        let replica = self.units.read().get(&unit)?.replica(partition)?;
+        Some(replica.inner.group.clone())
+    }
+
+    /// Starts a replica, and lets peers reach it.
+    pub(crate) async fn open_group(&self, id: GroupId, machine: Machine) -> std::io::Result<Group> {
+        let host = Host {
+            config: &self.config,
+            storage: &self.storage,
+            network: &self.network,
+            confirmer: &self.confirmer,
+        };
+        let group = Group::open(id, machine, host).await?;
+        self.server
+            .insert(id, group.raft.clone(), group.log.clone(), group.promised);
+        Ok(group)
+    }
+
+    /// Ends the node, which watches [`Cluster::failed`].
+    pub(crate) fn fail(&self, reason: String) {
+        tracing::error!(%reason, "this node cannot go on");
+        // The first reason is the cause of those that follow.
+        self.failed.send_if_modified(|failed| {
+            let first = failed.is_none();
+            failed.get_or_insert(reason);
+            first
+        });
+    }
+
+    /// Dials the static peers and the nodes of the meta state, and turns removed nodes away. The cluster
+    /// knows a node's address from its last start; where that does not answer, the file may know better:
+    /// machines may all have got new addresses at once.
+    pub(crate) fn update_peers(&self) {
+        let meta = self.meta_state();
+        let mut peers: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+        for (node, record) in &meta.nodes {
+            peers.insert(*node, vec![record.address.clone()]);
+        }
+        for peer in &self.config.peers {
+            let node = NodeId(peer.id);
+            if !meta.retired.contains(&node) {
+                let addresses = peers.entry(node).or_default();
+                if !addresses.contains(&peer.address) {
+                    addresses.push(peer.address.clone());
+                }
+            }
+        }
+        peers.remove(&self.me);
+        self.network.identify(identity(&self.config, &meta));
+        self.network.set_peers(peers);
+        self.network.turn_away(&meta.retired);
+    }
+
+    /// Runs a task until the node stops, which it does when the task panics.
+    pub(crate) fn spawn(self: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
+        let shared = self.clone();
+        let task = AssertUnwindSafe(task).catch_unwind();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = shared.stop.cancelled() => {}
+                ended = task => if ended.is_err() {
+                    shared.fail("a task that the node needs has panicked".to_owned());
+                }
+            }
+        });
+    }
+}
+
+/// The cluster's identity for handshakes. The first release sends none.
+pub(crate) fn identity(config: &ClusterConfig, meta: &MetaState) -> Option<ClusterIdentity> {
+    (config.newest_level > Level::FIRST).then_some(ClusterIdentity {
+        cluster: meta.cluster,
+        level: meta.level,
+        newest_level: config.newest_level,
+    })
+}

@@ -1,0 +1,113 @@
+# Unit tests of the alerts: promtool test rules roost.rules.test.yml
+rule_files: [roost.rules.yml]
+tests:
+  - name: a large healthy hub does not hide the troubles of a small one
+    interval: 1m
+    input_series:
+      - { series: 'roost_partitions{instance="n1",hub="a.example"}', values: 16+0x15 }
+      - { series: 'roost_partitions{instance="n2",hub="a.example"}', values: 16+0x15 }
+      - { series: 'roost_partitions_led{instance="n1",hub="a.example"}', values: 8+0x15 }
+      - { series: 'roost_partitions_led{instance="n2",hub="a.example"}', values: 8+0x15 }
+      - { series: 'roost_partitions{instance="n1",hub="b.example"}', values: 4+0x15 }
+      - { series: 'roost_partitions{instance="n2",hub="b.example"}', values: 4+0x15 }
+      - { series: 'roost_partitions_led{instance="n1",hub="b.example"}', values: 2+0x15 }
+      - { series: 'roost_partitions_led{instance="n2",hub="b.example"}', values: 1+0x15 }
+      - { series: 'roost_copies_behind{instance="n1",hub="a.example"}', values: 0+0x15 }
+      - { series: 'roost_copies_behind{instance="n1",hub="b.example"}', values: 2+0x15 }
+      - { series: 'roost_copies_behind{instance="n2",hub="b.example"}', values: 1+0x15 }
+      - { series: 'roost_identities{instance="n1",hub="a.example"}', values: 10+0x15 }
+      - { series: 'roost_identities_allowed{instance="n1",hub="a.example"}', values: 1000+0x15 }
+      - { series: 'roost_identities{instance="n1",hub="b.example"}', values: 50+0x15 }
+      - { series: 'roost_identities{instance="n2",hub="b.example"}', values: 41+0x15 }
+      - { series: 'roost_identities_allowed{instance="n1",hub="b.example"}', values: 100+0x15 }
+      - { series: 'roost_identities_allowed{instance="n2",hub="b.example"}', values: 100+0x15 }
+    alert_rule_test:
+      - alertname: RoostPartitionWithoutLeader
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: b.example }
+            exp_annotations:
+              summary: "a partition of b.example has no leader: its devices are not acknowledged"
+      - alertname: RoostCopiesBehind
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: b.example }
+            exp_annotations:
+              summary: "3 copies of partitions of b.example are behind: stop no node now"
+      - alertname: RoostIdentitiesNearLimit
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: b.example }
+            exp_annotations:
+              summary: "soon no device can be created in b.example: raise limits.max_identities"
+
+  - name: the identities of two hubs are not added up
+    interval: 1m
+    input_series:
+      - { series: 'roost_identities{instance="n1",hub="a.example"}', values: 60+0x15 }
+      - { series: 'roost_identities_allowed{instance="n1",hub="a.example"}', values: 100+0x15 }
+      - { series: 'roost_identities{instance="n1",hub="b.example"}', values: 60+0x15 }
+      - { series: 'roost_identities_allowed{instance="n1",hub="b.example"}', values: 100+0x15 }
+    alert_rule_test:
+      - { alertname: RoostIdentitiesNearLimit, eval_time: 12m, exp_alerts: [] }
+
+  - name: a deleted hub raises no alert
+    interval: 1m
+    input_series:
+      - { series: 'roost_partitions{instance="n1",hub="b.example"}', values: 0+0x15 }
+      - { series: 'roost_partitions_led{instance="n1",hub="b.example"}', values: 0+0x15 }
+      - { series: 'roost_identities{instance="n1",hub="b.example"}', values: 0+0x15 }
+      - { series: 'roost_identities_allowed{instance="n1",hub="b.example"}', values: 0+0x15 }
+    alert_rule_test:
+      - { alertname: RoostPartitionWithoutLeader, eval_time: 12m, exp_alerts: [] }
+      - { alertname: RoostIdentitiesNearLimit, eval_time: 12m, exp_alerts: [] }
+
+  - name: an upgrade from nodes without the label raises no alert
+    interval: 1m
+    input_series:
+      - { series: 'roost_partitions{instance="n1",hub="a.example"}', values: 4+0x15 }
+      - { series: 'roost_partitions{instance="n2"}', values: 4+0x15 }
+      - { series: 'roost_partitions_led{instance="n1",hub="a.example"}', values: 2+0x15 }
+      - { series: 'roost_partitions_led{instance="n2"}', values: 2+0x15 }
+    alert_rule_test:
+      - { alertname: RoostPartitionWithoutLeader, eval_time: 12m, exp_alerts: [] }
+
+  - name: troubles during such an upgrade are reported
+    interval: 1m
+    input_series:
+      - { series: 'roost_partitions{instance="n1",hub="a.example"}', values: 4+0x15 }
+      - { series: 'roost_partitions{instance="n2"}', values: 4+0x15 }
+      - { series: 'roost_partitions_led{instance="n1",hub="a.example"}', values: 2+0x15 }
+      - { series: 'roost_partitions_led{instance="n2"}', values: 1+0x15 }
+      - { series: 'roost_identities{instance="n1",hub="a.example"}', values: 50+0x15 }
+      - { series: 'roost_identities{instance="n2"}', values: 41+0x15 }
+      - { series: 'roost_identities_allowed{instance="n1",hub="a.example"}', values: 100+0x15 }
+      - { series: 'roost_identities_allowed{instance="n2"}', values: 100+0x15 }
+    alert_rule_test:
+      - alertname: RoostPartitionWithoutLeader
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "a partition of the hub has no leader: its devices are not acknowledged"
+      - alertname: RoostIdentitiesNearLimit
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "soon no device can be created in the hub: raise limits.max_identities"
+
+  - name: a hub's certificate is reported once, and not when it is removed or ends much later
+    interval: 1m
+    input_series:
+      - { series: 'roost_hub_certificate_not_after_seconds{instance="n1",hub="a.example"}', values: 86460+0x1 }
+      - { series: 'roost_hub_certificate_not_after_seconds{instance="n2",hub="a.example"}', values: 86460+0x1 }
+      - { series: 'roost_hub_certificate_not_after_seconds{instance="n1",hub="b.example"}', values: 0+0x1 }
+      - { series: 'roost_hub_certificate_not_after_seconds{instance="n1",hub="c.example"}', values: 9000000+0x1 }
+    alert_rule_test:
+      - alertname: RoostHubCertificateEnds
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a.example }
+            exp_annotations:
+              summary: "the certificate of a.example ends in 1d 0h 0m 0s"

@@ -1,0 +1,69 @@
+//! A long file that gets its name only once it is whole and on disk.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use super::{Access, beside, create, rename_durably};
+
+/// A file is synced after so many bytes: gigabytes at once would hold up the fsyncs of a node on the same disk.
+const SYNC_STEP: usize = 8 << 20;
+
+/// `TARGET.part`, readable by its owner only. Dropping it removes the file, which may hold keys.
+#[derive(Debug)]
+pub(crate) struct PartFile {
+    part: PathBuf,
+    target: PathBuf,
+}
+
+/// A writer whose bytes are on disk once it is flushed.
+#[derive(Debug)]
+pub(crate) struct SyncedWriter {
+    file: File,
+    unsynced: usize,
+}
+
+// === impl PartFile ===
+
+impl PartFile {
+    pub(crate) fn of(target: PathBuf) -> Self {
+        let part = beside(&target, ".part");
+        Self { part, target }
+    }
+
+    /// Begins the file, in place of an earlier attempt.
+    pub(crate) fn create(&self) -> io::Result<SyncedWriter> {
+        let file = create(&self.part, Access::Owner)?;
+        Ok(SyncedWriter { file, unsynced: 0 })
+    }
+
+    /// Replaces the target. The writer must have been flushed.
+    pub(crate) fn commit(self) -> io::Result<()> {
+        rename_durably(&self.part, &self.target)
+    }
+}
+
+impl Drop for PartFile {
+    fn drop(&mut self) {
+        // There is none before `create` and after `commit`.
+        let _ = fs::remove_file(&self.part);
+    }
+}
+
+// === impl SyncedWriter ===
+
+impl Write for SyncedWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced >= SYNC_STEP {
+            self.flush()?;
+        }
+        let written = self.file.write(bytes)?;
+        self.unsynced += written;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.unsynced = 0;
+        self.file.sync_data()
+    }
+}

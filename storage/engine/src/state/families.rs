@@ -1,0 +1,180 @@
+//! The column families of the state database, and the choice of one for a key.
+//!
+//! | column family | holds |
+//! |---|---|
+//! | `event` | the rows of the table `event` that are in no shard |
+//! | `event.2` | its [`Shard`] with the prefix 2 |
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use rocksdb::{
+    BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBWithThreadMode, MultiThreaded, Options,
+};
+use self_cell::self_cell;
+
+use crate::error::EngineError;
+use crate::options::StateOptions;
+use crate::table::{Shard, TableId, TableSpec};
+
+/// A database whose column families can be created and dropped while it is shared.
+pub(super) type Database = DBWithThreadMode<MultiThreaded>;
+
+/// A handle of a column family. It must outlive the iterators over it, which point to it; the files of a dropped
+/// family are deleted with its last handle.
+pub(super) type Family<'a> = Arc<BoundColumnFamily<'a>>;
+
+/// The open database with its column families.
+pub(super) struct Families {
+    specs: Vec<TableSpec>,
+    open: OpenDatabase,
+}
+
+self_cell!(
+    struct OpenDatabase {
+        owner: Database,
+        #[not_covariant]
+        dependent: Handles,
+    }
+);
+
+/// The binding has the same handles by name, behind a lock that it holds over the fsyncs of creating a family. Reads
+/// and writes must not wait for that lock.
+struct Handles<'a> {
+    tables: Vec<Family<'a>>,
+    shards: RwLock<BTreeMap<Shard, Family<'a>>>,
+}
+
+// === impl Families ===
+
+impl Families {
+    /// Opens or creates the database with these tables and the shards that it has of them.
+    pub(super) fn open(
+        path: &Path,
+        specs: &[TableSpec],
+        options: &StateOptions,
+        cache: &Cache,
+    ) -> Result<Families, EngineError> {
+        let database = options.database()?;
+        let stored = match path.join("CURRENT").try_exists()? {
+            true => Database::list_cf(&database, path)?,
+            false => Vec::new(),
+        };
+        let shards = || {
+            stored
+                .iter()
+                .filter_map(|name| Some((name, parse_shard_name(specs, name)?)))
+        };
+        let of_tables = specs
+            .iter()
+            .map(|spec| ColumnFamilyDescriptor::new(spec.name, options.table(spec, cache)));
+        let of_shards = shards().map(|(name, shard)| {
+            ColumnFamilyDescriptor::new(name, options.shard(&specs[shard.table.0], cache))
+        });
+        let db = Database::open_cf_descriptors(&database, path, of_tables.chain(of_shards))?;
+        let open = OpenDatabase::try_new(db, |db| {
+            let tables = specs.iter().map(|spec| family_named(db, spec.name));
+            let shards = shards().map(|(name, shard)| Ok((shard, family_named(db, name)?)));
+            Ok::<_, EngineError>(Handles {
+                tables: tables.collect::<Result<_, _>>()?,
+                shards: RwLock::new(shards.collect::<Result<_, EngineError>>()?),
+            })
+        })?;
+        Ok(Families {
+            specs: specs.to_vec(),
+            open,
+        })
+    }
+
+    pub(super) fn db(&self) -> &Database {
+        self.open.borrow_owner()
+    }
+
+    pub(super) fn specs(&self) -> &[TableSpec] {
+        &self.specs
+    }
+
+    pub(super) fn spec(&self, table: TableId) -> Result<&TableSpec, EngineError> {
+        self.specs
+            .get(table.0)
+            .ok_or_else(|| EngineError::no_table(table))
+    }
+
+    /// The column family that holds a key of a table.
+    pub(super) fn of_key(&self, table: TableId, key: &[u8]) -> Result<Family<'_>, EngineError> {
+        let has_shards = self.spec(table)?.large_values;
+        Ok(self.open.with_dependent(|_, handles| {
+            let sharded = key.first_chunk().filter(|_| has_shards).and_then(|prefix| {
+                let prefix = u16::from_be_bytes(*prefix);
+                handles.shards.read().get(&Shard { table, prefix }).cloned()
+            });
+            sharded.unwrap_or_else(|| Arc::clone(&handles.tables[table.0]))
+        }))
+    }
+
+    /// The column families of all tables and shards.
+    pub(super) fn all(&self) -> Vec<Family<'_>> {
+        self.open.with_dependent(|_, handles| {
+            let shards = handles.shards.read();
+            handles
+                .tables
+                .iter()
+                .chain(shards.values())
+                .cloned()
+                .collect::<Vec<_>>()
+        })
+    }
+
+    pub(super) fn shards(&self) -> Vec<Shard> {
+        self.open
+            .with_dependent(|_, handles| handles.shards.read().keys().copied().collect())
+    }
+
+    pub(super) fn has_shard(&self, shard: Shard) -> bool {
+        self.open
+            .with_dependent(|_, handles| handles.shards.read().contains_key(&shard))
+    }
+
+    pub(super) fn create_shard(&self, shard: Shard, options: &Options) -> Result<(), EngineError> {
+        let name = self.shard_name(shard)?;
+        self.open.with_dependent(|db, handles| {
+            db.create_cf(&name, options)?;
+            let family = family_named(db, &name)?;
+            handles.shards.write().insert(shard, family);
+            Ok(())
+        })
+    }
+
+    pub(super) fn drop_shard(&self, shard: Shard) -> Result<(), EngineError> {
+        let name = self.shard_name(shard)?;
+        self.open.with_dependent(|db, handles| {
+            db.drop_cf(&name)?;
+            let family = handles.shards.write().remove(&shard);
+            // Deletes the files, and therefore happens outside of the lock.
+            drop(family);
+            Ok(())
+        })
+    }
+
+    fn shard_name(&self, shard: Shard) -> Result<String, EngineError> {
+        Ok(format!("{}.{}", self.spec(shard.table)?.name, shard.prefix))
+    }
+}
+
+fn parse_shard_name(specs: &[TableSpec], name: &str) -> Option<Shard> {
+    let (table, prefix) = name.rsplit_once('.')?;
+    let table = specs
+        .iter()
+        .position(|spec| spec.name == table && spec.large_values)?;
+    Some(Shard {
+        table: TableId(table),
+        prefix: prefix.parse().ok()?,
+    })
+}
+
+fn family_named<'a>(db: &'a Database, name: &str) -> Result<Family<'a>, EngineError> {
+    db.cf_handle(name)
+        .ok_or_else(|| EngineError::damaged(format!("column family {name} is gone")))
+}

@@ -1,0 +1,72 @@
+//! Creating and dropping the shards of a table.
+
+use super::StateStore;
+use crate::error::EngineError;
+use crate::table::Shard;
+
+impl StateStore {
+    /// Creates a shard unless it exists; durable on return. Blocks, also for flushes and manual compactions that are
+    /// under way.
+    ///
+    /// Callers go on naming the table: a key selects its shard, and so does the first key of a range. A range must
+    /// therefore lie within one shard or outside of all.
+    ///
+    /// # Errors
+    /// [`EngineError::Refused`] when the table has no large values, or has rows with the prefix already; any other
+    /// error puts the store out of service.
+    pub fn create_shard(&self, shard: Shard) -> Result<(), EngineError> {
+        let inner = &*self.inner;
+        if self.has_shard(shard) {
+            return Ok(());
+        }
+        let _family_set = inner.family_set.write();
+        if self.has_shard(shard) {
+            return Ok(());
+        }
+        inner.failure.check()?;
+        let spec = inner.families.spec(shard.table)?;
+        if !spec.large_values || self.has_rows_of(shard)? {
+            return Err(EngineError::refused(format!(
+                "table {} cannot get shard {}: that needs large values and an unused key prefix",
+                spec.name, shard.prefix
+            )));
+        }
+        let options = inner.options.shard(spec, &inner.cache);
+        self.poison_on_error(inner.families.create_shard(shard, &options))
+    }
+
+    /// Drops a shard with its rows, if it exists; durable on return, and so is everything that was written before.
+    /// Open [`View`](super::View)s lose the rows, too. The files are deleted at once, or when the scans and the
+    /// compaction that are reading them end.
+    ///
+    /// # Errors
+    /// [`EngineError`] when the change could not be written; the store is out of service then.
+    pub fn drop_shard(&self, shard: Shard) -> Result<(), EngineError> {
+        self.flush()?;
+        let _family_set = self.inner.family_set.write();
+        if !self.has_shard(shard) {
+            return Ok(());
+        }
+        self.poison_on_error(self.inner.families.drop_shard(shard))
+    }
+
+    /// Whether a shard exists.
+    pub fn has_shard(&self, shard: Shard) -> bool {
+        self.inner.families.has_shard(shard)
+    }
+
+    /// The shards of all tables, ascending.
+    pub fn shards(&self) -> Vec<Shard> {
+        self.inner.families.shards()
+    }
+
+    fn has_rows_of(&self, shard: Shard) -> Result<bool, EngineError> {
+        let prefix = shard.prefix.to_be_bytes();
+        let family = self.family(shard.table, &prefix)?;
+        let mut rows = self.db().raw_iterator_cf(&family);
+        rows.seek(prefix);
+        rows.status()
+            .map_err(|error| self.inner.failure.on_read(error))?;
+        Ok(rows.key().is_some_and(|key| key.starts_with(&prefix)))
+    }
+}

@@ -1,0 +1,88 @@
+//! Read views of a replica as of one log entry, while it applies more.
+
+use std::sync::Arc;
+use std::sync::Weak;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::error::PartitionError;
+use crate::position::{Payload, Position};
+use crate::read_view::ReadView;
+
+/// Waiters for a read view at one log index. `apply` splits its batch behind that entry.
+#[derive(Debug, Default)]
+pub(crate) struct IndexWaiters {
+    waiting: Mutex<Vec<Waiter>>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    index: u64,
+    view: SyncSender<ReadView>,
+    /// Dangles once the waiter has given up.
+    alive: Weak<()>,
+}
+
+impl IndexWaiters {
+    /// Returns a view as of the entry `index`, blocking for at most `timeout`. `None` on a timeout, or when
+    /// later entries were applied already.
+    pub(crate) fn wait_for_view(
+        &self,
+        index: u64,
+        timeout: Duration,
+        open_view: impl FnOnce() -> Result<ReadView, PartitionError>,
+    ) -> Result<Option<ReadView>, PartitionError> {
+        let alive = Arc::new(());
+        let receiver = {
+            // `apply` takes this lock after each write, so no entry is missed between the check and the
+            // registration.
+            let mut waiting = self.waiting.lock();
+            let now = open_view()?;
+            let applied = now.applied().position.map_or(0, |last| last.index);
+            if applied >= index {
+                return Ok((applied == index).then_some(now));
+            }
+            waiting.retain(|waiter| waiter.alive.strong_count() > 0);
+            let (view, receiver) = sync_channel(1);
+            waiting.push(Waiter {
+                index,
+                view,
+                alive: Arc::downgrade(&alive),
+            });
+            receiver
+        };
+        Ok(receiver.recv_timeout(timeout).ok())
+    }
+
+    /// The number of entries to apply first, if an awaited entry has others behind it.
+    pub(crate) fn split_point(&self, entries: &[(Position, Payload)]) -> Option<usize> {
+        let waiting = self.waiting.lock();
+        let awaited = |at: &Position| waiting.iter().any(|waiter| waiter.index == at.index);
+        let cut = 1 + entries.iter().position(|(at, _)| awaited(at))?;
+        (cut < entries.len()).then_some(cut)
+    }
+
+    /// Sends a view to the waiters for `index`, the entry that was just applied.
+    pub(crate) fn notify_applied(
+        &self,
+        index: u64,
+        open_view: impl Fn() -> Result<ReadView, PartitionError>,
+    ) {
+        self.waiting.lock().retain(|waiter| {
+            if waiter.index == index
+                && let Ok(view) = open_view()
+            {
+                // Fails only if the waiter has given up.
+                let _ = waiter.view.try_send(view);
+            }
+            waiter.index > index
+        });
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_awaited(&self) -> bool {
+        !self.waiting.lock().is_empty()
+    }
+}

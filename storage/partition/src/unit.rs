@@ -1,0 +1,84 @@
+//! The data of a whole hub (a unit) in a node's store.
+//!
+//! A partition's group is `(unit + 1) << 16 | partition`, so all keys of a hub begin with the same two bytes. The events
+//! of every hub but the first are a [`Shard`]: a blob file is deleted only when all of its events are, and must
+//! therefore not mix hubs. All other tables are shared, since compaction frees their rows one by one.
+
+use std::collections::BTreeSet;
+
+use roost_engine::{Batch, EngineError, GroupId, Shard, StateStore};
+use roost_model::UnitId;
+
+use crate::error::PartitionError;
+use crate::table::{EVENT, OF_A_PARTITION, PARTITION};
+
+/// The key prefix of the first hub. Its events are in the table itself, where releases without shards expect them.
+const FIRST_HUB_PREFIX: u16 = 1;
+
+/// Removes all rows of a hub and frees their disk space. None of its partitions may be open. Blocks; idempotent.
+///
+/// Everything written before, such as the record of the hub's deletion, is durable before any of its data is lost.
+/// After a crash [`stored_units`] lists the hub as long as it has rows or a shard.
+///
+/// A view that is open meanwhile, such as an export of another hub, delays the space of the shared tables until it is
+/// closed; it does not delay that of events.
+///
+/// # Errors
+/// A database error.
+pub fn destroy_unit(store: &StateStore, unit: UnitId) -> Result<(), PartitionError> {
+    let Some(prefix) = unit.0.checked_add(1) else {
+        return Ok(());
+    };
+    let (from, to) = (prefix.to_be_bytes(), end_of_hub(prefix));
+    // A range delete in the shard could start a compaction there, which would hold on to its files.
+    let mut shared_tables = OF_A_PARTITION.to_vec();
+    shared_tables.retain(|&table| !store.has_shard(Shard { table, prefix }));
+    let mut batch = Batch::default();
+    for table in &shared_tables {
+        batch.delete_range(*table, &from, &to);
+    }
+    store.write(batch)?;
+    store.flush()?;
+    for table in shared_tables {
+        store.compact(table, &from, &to)?;
+    }
+    // Last, because the shard marks the work as unfinished.
+    Ok(store.drop_shard(event_shard(prefix))?)
+}
+
+/// The hubs of which the store holds anything, ascending. Costs one seek for each.
+///
+/// # Errors
+/// A database error.
+pub fn stored_units(store: &StateStore) -> Result<Vec<UnitId>, PartitionError> {
+    let mut prefixes: BTreeSet<u16> = store.shards().iter().map(|shard| shard.prefix).collect();
+    let mut next = Some(FIRST_HUB_PREFIX);
+    while let Some(from) = next {
+        let row = store.first_from(PARTITION, &from.to_be_bytes(), &end_of_hub(u16::MAX))?;
+        let found = row.and_then(|(key, _)| key.first_chunk().copied().map(u16::from_be_bytes));
+        prefixes.extend(found);
+        next = found.and_then(|prefix| prefix.checked_add(1));
+    }
+    let units = prefixes.iter().filter_map(|prefix| prefix.checked_sub(1));
+    Ok(units.map(UnitId).collect())
+}
+
+/// Creates the shard for the events of a group's hub, if it needs one and has none.
+pub(crate) fn ensure_event_shard(store: &StateStore, group: GroupId) -> Result<(), EngineError> {
+    match (group.0 >> 16) as u16 {
+        ..=FIRST_HUB_PREFIX => Ok(()),
+        prefix => store.create_shard(event_shard(prefix)),
+    }
+}
+
+fn event_shard(prefix: u16) -> Shard {
+    Shard {
+        table: EVENT,
+        prefix,
+    }
+}
+
+/// A key behind all rows of a hub: that of partition 65,535, which no hub has.
+fn end_of_hub(prefix: u16) -> [u8; 4] {
+    (u32::from(prefix) << 16 | 0xffff).to_be_bytes()
+}

@@ -1,0 +1,114 @@
+//! The direction of imports inside the product's crates.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::circles::ModuleGraph;
+use super::imports::{self, Import};
+use super::source::Halves;
+
+/// Folders whose crates are not part of the product.
+const NOT_PRODUCT: &[&str] = &["benches", "chaos", "tests"];
+
+/// Arrows that may close a circle, each with its reason: the crate's folder, from, to.
+const TOLERATED: &[(&str, &str, &str)] = &[
+    // A recursive type: maps hold values, and a value may be a map.
+    ("api/amqp", "codec::map", "codec::value"),
+    // A link keeps its waiters, and a waiter asks its link why it ended.
+    ("api/mqtt", "client::ack", "client::link"),
+    // The options are the fields of CONNECT, the codec's QoS among them.
+    ("api/mqtt", "client::codec", "client::options"),
+    // The mux owns its links, and a link's task dials with the mux's transport.
+    ("cluster", "rpc::core", "rpc::link"),
+    // A connection routes frames to its calls and streams, whose handles write to it.
+    ("cluster", "rpc::connection", "rpc::acceptor"),
+    ("cluster", "rpc::connection", "rpc::stream"),
+    // A hello carries the identity, whose mismatch is an error of the handshake.
+    ("cluster", "rpc::identity", "rpc::handshake"),
+];
+
+/// The top-level modules of `actors`, lowest floor first. A room imports only rooms on lower floors.
+const ROOMS: &[&[&str]] = &[
+    &["wire"],
+    &["node"],
+    &["ask"],
+    &["edge", "leader", "client"],
+    &["system"],
+    &["hubs"],
+    &["released"],
+];
+
+/// The imports of each product crate, by its folder.
+pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
+    let mut files = Halves::all();
+    for module in Vec::from_iter(files.iter().flat_map(Halves::test_modules)) {
+        files.retain(|file| !file.path.with_extension("").starts_with(&module));
+    }
+    let mut crates: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for file in &files {
+        if let Some((folder, below)) = file.path.to_str().and_then(|path| path.split_once("/src/"))
+            && !NOT_PRODUCT.iter().any(|other| file.path.starts_with(other))
+        {
+            crates
+                .entry(folder)
+                .or_default()
+                .push((Path::new(below), file.product.as_str()));
+        }
+    }
+    crates
+        .into_iter()
+        .map(|(folder, files)| (folder.to_owned(), imports::find(files)))
+        .collect()
+}
+
+/// A crate's circles that are not tolerated, and its entries of `TOLERATED` that are no longer needed.
+pub(super) fn circle_offences(folder: &str, imports: Vec<Import>) -> Vec<String> {
+    let (mut graph, mut offences) = (ModuleGraph::new(imports), Vec::new());
+    for (_, from, to) in TOLERATED.iter().filter(|(of, ..)| *of == folder) {
+        if !graph.is_in_circle(from, to) {
+            offences.push(format!("{from} → {to} is tolerated, but closes no circle"));
+        }
+        graph.remove_arrow(from, to);
+    }
+    offences.extend(graph.into_circles());
+    offences
+        .iter()
+        .map(|offence| format!("{folder}: {offence}"))
+        .collect()
+}
+
+/// The imports of `actors` that do not lead to a lower floor.
+pub(super) fn room_offences(imports: &[Import]) -> Vec<String> {
+    let floor = |room: &str| ROOMS.iter().position(|rooms| rooms.contains(&room));
+    let offences = imports.iter().filter_map(|import| {
+        let (from, to) = (&import.from[0], &import.to[0]);
+        match (floor(from), floor(to)) {
+            (None, _) => Some(format!("{from} has no floor in this test")),
+            (_, None) => Some(format!("{to} has no floor in this test")),
+            (above, below) if from == to || above > below => None,
+            _ => Some(format!("{from} must not import {to}: {import}")),
+        }
+    });
+    let mut offences = Vec::from_iter(offences);
+    offences.sort();
+    offences.dedup();
+    offences
+}
+
+#[test]
+fn a_room_may_import_only_rooms_on_lower_floors() {
+    for (file, text, is_allowed) in [
+        ("edge/a.rs", "use crate::{ask, wire, edge::b};", true),
+        ("edge/a.rs", "use crate::leader;", false),
+        ("node/a.rs", "use crate::ask;", false),
+        ("attic.rs", "use crate::wire;", false),
+    ] {
+        let rooms = ["wire.rs", "ask.rs", "leader.rs", "edge.rs", "edge/b.rs"];
+        let files = rooms
+            .map(|room| (room, ""))
+            .into_iter()
+            .chain([(file, text)]);
+        let imports = imports::find(files.map(|(file, text)| (Path::new(file), text)));
+        assert_eq!(room_offences(&imports).is_empty(), is_allowed, "{text}");
+    }
+}

@@ -1,0 +1,144 @@
+//! Comments and docs cite only files that a reader can open.
+//!
+//! A citation is the target of a Markdown link, or a word that ends like a page, a source file or a script.
+
+use std::path::{Component, Path, PathBuf};
+
+use super::{lexer, tree};
+
+/// Other endings, such as `.toml` and `.json`, mostly name the user's own files.
+const CITED_ENDINGS: &[&str] = &[".md", ".rs", ".sh", ".py"];
+/// Names that are rightly missing from the checkout.
+const ELSEWHERE: &[&str] = &[
+    // Files that the reader or a program writes.
+    "device.py",
+    "report.md",
+    // Public sources of Azure's SDKs for Python and Rust, and of fe2o3-amqp.
+    "_transport/_pyamqp_transport.py",
+    "_utils.py",
+    "azure/eventhub/_consumer.py",
+    "mqtt_topic_iothub.py",
+    "common/management.rs",
+    "consumer/mod.rs",
+    "fe2o3-amqp-cbs/src/put_token.rs",
+    // The name that the house rules forbid.
+    "mod.rs",
+];
+
+/// Every citation in the checkout whose file is missing, with its place.
+pub(super) fn dangling() -> Vec<String> {
+    let files = tree::all_files();
+    let mut offences = Vec::new();
+    for file in &files {
+        let text = std::fs::read_to_string(tree::root().join(file)).unwrap_or_default();
+        for (line, cited) in dangling_in(file, &text, &files) {
+            offences.push(format!("{}:{line}: {cited}", file.display()));
+        }
+    }
+    offences
+}
+
+fn dangling_in(file: &Path, text: &str, files: &[PathBuf]) -> Vec<(usize, String)> {
+    let is_page = file.extension().is_some_and(|ending| ending == "md");
+    let is_relative_path = |cited: &str| {
+        let path = resolve_beside(file, cited);
+        path.is_some_and(|path| files.iter().any(|file| file.starts_with(&path)))
+    };
+    let is_path_tail = |cited: &str| files.iter().any(|file| file.ends_with(cited));
+    let mut missing = Vec::new();
+    for (index, line) in prose_of(file, text).lines().enumerate() {
+        let links = link_targets(line).filter(|_| is_page);
+        let names = file_names(line).filter(|name| !is_path_tail(name));
+        let cited = links.chain(names).filter(|cited| !is_relative_path(cited));
+        missing.extend(cited.map(|cited| (index + 1, cited.to_owned())));
+    }
+    missing.sort();
+    missing.dedup();
+    missing
+}
+
+/// The text of a page, or the comments of another file, on their original lines.
+fn prose_of(file: &Path, text: &str) -> String {
+    let behind = |mark: &str| {
+        let comments = text
+            .lines()
+            .map(|line| line.split_once(mark).unwrap_or_default().1);
+        Vec::from_iter(comments).join("\n")
+    };
+    match file.extension().and_then(|ending| ending.to_str()) {
+        // Python is read whole because of its docstrings.
+        Some("md" | "py") => text.to_owned(),
+        Some("rs") => lexer::comments(text),
+        Some("js" | "mjs" | "c" | "cs" | "go" | "java") => behind("// "),
+        _ => behind("# "),
+    }
+}
+
+fn link_targets(line: &str) -> impl Iterator<Item = &str> {
+    let targets = line
+        .split("](")
+        .skip(1)
+        .filter_map(|rest| rest.split([')', '#', ' ']).next());
+    targets.filter(|target| !target.is_empty() && !target.contains(':'))
+}
+
+/// Leaves out URLs, absolute paths and patterns.
+fn file_names(line: &str) -> impl Iterator<Item = &str> {
+    line.split_whitespace()
+        .filter(|word| !word.contains("://"))
+        .flat_map(|word| {
+            word.split(|sign: char| !sign.is_alphanumeric() && !"_-./*$".contains(sign))
+        })
+        .map(|word| word.trim_end_matches('.').trim_start_matches("./"))
+        .filter(|word| {
+            CITED_ENDINGS
+                .iter()
+                .any(|ending| word.ends_with(ending) && word != ending)
+        })
+        .filter(|word| !word.starts_with('/') && !word.contains(['*', '$']))
+        .filter(|word| !ELSEWHERE.contains(word))
+}
+
+/// `None` for a path that leaves the checkout.
+fn resolve_beside(file: &Path, cited: &str) -> Option<PathBuf> {
+    let mut path = file.parent()?.to_path_buf();
+    for part in Path::new(cited).components() {
+        match part {
+            Component::ParentDir => path = path.parent()?.to_path_buf(),
+            Component::CurDir => {}
+            part => path.push(part),
+        }
+    }
+    Some(path)
+}
+
+#[test]
+fn only_citations_of_missing_files_are_reported() {
+    let files = ["docs/a.md", "hub/src/b.rs"].map(PathBuf::from);
+    for (file, text, expected) in [
+        (
+            "docs/a.md",
+            "[`src/b.rs`](../hub/src/b.rs), [a](a.md#top)",
+            "",
+        ),
+        ("docs/a.md", "[hub](../hub/), [top](#top), `*.rs`", ""),
+        ("docs/a.md", "[public](https://example.com/c.md)", ""),
+        ("docs/a.md", "[b](b.rs), [board](c.json)", "b.rs c.json"),
+        ("docs/a.md", "[a](../../docs/a.md)", "../../docs/a.md"),
+        (
+            "c.rs",
+            "/// See `notes/a.md` §2 and c.md.",
+            "c.md notes/a.md",
+        ),
+        (
+            "c.rs",
+            "open(\"// c.md\"); // [`B`](Self::b), docs/a.md",
+            "",
+        ),
+        ("c.sh", "cat made.md # as in gone.sh", "gone.sh"),
+    ] {
+        let missing = dangling_in(Path::new(file), text, &files);
+        let missing = Vec::from_iter(missing.into_iter().map(|(_, cited)| cited));
+        assert_eq!(missing.join(" "), expected, "{text}");
+    }
+}

@@ -1,0 +1,33 @@
+//! Several hubs in one cluster of real nodes.
+//!
+//! A cluster key takes rights from the first hub's owner, so these tests cannot use the cluster of `fixture`. They
+//! share one of their own, except for `life`, which stops nodes.
+
+mod commands;
+mod isolation;
+mod life;
+mod rights;
+mod settings;
+mod site;
+
+use std::sync::LazyLock;
+
+use site::{Site, TestHub};
+
+const FIRST: &str = "roost.local";
+const SECOND: &str = "second.test";
+/// The address of node 3 and an alias of the second hub: service SDKs dial the host that they sign for.
+const SECOND_ALIAS: &str = "127.0.77.3";
+
+static SITE: LazyLock<Site> = LazyLock::new(|| {
+    let site = Site::start("hubs", 1, 3);
+    site.roost("cluster key");
+    site.roost("hub set aliases=127.0.77.1,127.0.77.2 events=");
+    site.roost(&format!("hub create {SECOND} --alias {SECOND_ALIAS}"));
+    site
+});
+
+/// The two hubs of the shared cluster.
+fn both() -> [TestHub; 2] {
+    [FIRST, SECOND].map(|name| SITE.hub(name))
+}

@@ -1,0 +1,216 @@
+//! A hub from its creation through restart, backup and deletion to restore and rescue.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::path::Path;
+use std::process::Stdio;
+
+use reqwest::Method;
+use roost_chaos::harness::{Patience, Probes, ServiceClient, until};
+use roost_model::ErrorCode;
+use serde_json::Value;
+
+use super::{FIRST, SECOND, Site};
+use crate::fixture::{NOT_AUTHORIZED, Publish, RawAmqp, SOON, TestDevice, refused};
+
+const MIB: u64 = 1 << 20;
+/// For a start, or a round of retention.
+const SLOWLY: Patience = Patience::seconds(90);
+
+#[tokio::test]
+async fn a_hub_is_created_backed_up_deleted_restored_and_rescued() {
+    let mut site = Site::start("hubs-life", 11, 3);
+    println!("a second hub needs the cluster key");
+    site.assert_refused("hub create second.test", "roost cluster key");
+    let replaced = site.roost("cluster key");
+    site.roost("cluster key --replace --out cluster.key");
+    assert!(site.client(&replaced).cluster().await.is_err());
+    let created =
+        site.roost("hub create second.test --partitions 2 --connection-string cluster.key");
+    assert!(created.contains(&site.hub(SECOND).key), "{created}");
+    let lamps = [
+        create_lamp(&site, FIRST).await,
+        create_lamp(&site, SECOND).await,
+    ];
+    site.roost("backup first.backup");
+    site.roost("backup second.backup --hub second.test");
+
+    println!("both outlive a restart");
+    fill(&site, SECOND).await;
+    site.restart();
+    site.roost("cluster status --wait 1m");
+    assert_lamps(&site, &lamps).await;
+
+    println!("it is deleted while node 3 is down");
+    delete_second(&mut site, &lamps[1]).await;
+
+    println!("the same name again is an empty hub");
+    site.roost("hub create second.test --partitions 2");
+    assert_eq!(site.connect(2, &lamps[1]).1, Some(NOT_AUTHORIZED));
+    let [first_lamp, _] = lamps.clone();
+    let later = [first_lamp, create_lamp(&site, SECOND).await];
+    assert_lamps(&site, &later).await;
+    site.roost("cluster verify");
+
+    println!("one survivor rescues both hubs");
+    rescue(&mut site, &later).await;
+
+    println!("two backups become one cluster, in either order");
+    let mut site = Site::start("hubs-restored", 21, 1);
+    site.stop();
+    std::fs::remove_dir_all(site.folder.join("node-1")).unwrap();
+    let restore = "restore --config node-1.toml ../it-hubs-life/second.backup ../it-hubs-life";
+    site.assert_refused(&format!("{restore}/second.backup"), SECOND);
+    site.roost(&format!("{restore}/first.backup"));
+    site.restart();
+    assert_lamps(&site, &lamps).await;
+    site.assert_refused("hub delete second.test --yes", "cannot be deleted");
+
+    println!("retention drops the events of its own hub only");
+    trim_second(&site).await;
+}
+
+/// Creates the device `lamp`, which sends its hub's name.
+async fn create_lamp(site: &Site, hub: &str) -> TestDevice {
+    let hub = site.hub(hub);
+    let lamp = hub.create_device("lamp").await;
+    hub.send(&lamp, hub.name.clone()).await;
+    lamp
+}
+
+/// Each lamp can connect, and its hub has its one event.
+async fn assert_lamps(site: &Site, lamps: &[TestDevice]) {
+    for lamp in lamps {
+        let name = lamp.credential.host.as_str();
+        site.mqtt(0, lamp).disconnect();
+        assert_eq!(site.hub(name).telemetry(lamp).await, [name]);
+    }
+}
+
+/// Writes 20 MiB that cannot be compressed to one partition, and returns its number.
+async fn fill(site: &Site, hub: &str) -> u16 {
+    let hub = site.hub(hub);
+    let camera = hub.create_device("camera").await;
+    for _ in 0..160 {
+        let random = RandomState::new();
+        let body = (0..MIB / 64).flat_map(|word| random.hash_one(word).to_le_bytes());
+        hub.send(&camera, Vec::from_iter(body)).await;
+    }
+    camera.partition
+}
+
+async fn delete_second(site: &mut Site, lamp: &TestDevice) {
+    let states = [1, 2, 3].map(|id| site.folder.join(format!("node-{id}/state")));
+    assert!(states.iter().all(|state| bytes_in(state) > 20 * MIB));
+    site.cluster().kill(3).unwrap();
+    let (first, second) = (site.hub(FIRST), site.hub(SECOND));
+    for hub in [&first, &second] {
+        let counted = async || {
+            hub.owner
+                .call::<Value>(Method::GET, "/statistics/devices", None)
+                .await
+        };
+        until("new leaders", SOON, counted).await.unwrap();
+    }
+    let (stays, goes) = (
+        first.create_device("meter").await,
+        second.create_device("meter").await,
+    );
+    let (mut bystander, mut mqtt) = (site.mqtt(1, &stays), site.mqtt(1, lamp));
+    let mut amqp = RawAmqp::device_with(&site.file.nodes[1], &goes, site.tls());
+    let stream = second
+        .owner
+        .authorized(Method::GET, "/messages/events/partitions/0?from=latest");
+    let stream = stream
+        .header("Accept", "text/event-stream")
+        .send()
+        .await
+        .unwrap();
+    assert!(site.metrics().await.contains("hub=\"second.test\""));
+
+    let deleted = site.run("hub delete second.test", "second.test\n");
+    assert!(deleted.status.success(), "{deleted:?}");
+    mqtt.expect_close().unwrap();
+    amqp.farewell().unwrap();
+    let last = stream.text().await.unwrap();
+    assert!(last.contains("IotHubNotFound"), "{last}");
+    refused(
+        "its owner",
+        second.owner.authorized(Method::GET, "/devices"),
+        ErrorCode::IotHubNotFound,
+    )
+    .await;
+    bystander.send(&Publish::new(&stays.topic(), "still here").bytes());
+    bystander.expect_ack(1).unwrap();
+
+    site.cluster().restart(3).unwrap();
+    for state in &states {
+        let freed = async || match bytes_in(state) {
+            bytes if bytes < 5 * MIB => Ok(()),
+            bytes => Err(format!("{} has {bytes} bytes", state.display())),
+        };
+        until("free space", SLOWLY, freed).await.unwrap();
+    }
+    let metrics = site.metrics().await;
+    assert!(
+        metrics.contains(FIRST) && !metrics.contains(SECOND),
+        "{metrics}"
+    );
+    site.roost("cluster status --wait 1m");
+}
+
+async fn rescue(site: &mut Site, lamps: &[TestDevice]) {
+    site.stop();
+    site.assert_refused(
+        "rescue --config node-1.toml --with node-1",
+        "own data folder",
+    );
+    let rescued = site.roost("rescue --config node-1.toml --lost 2,3 --confirm roost.local");
+    assert!(rescued.contains("partition second.test/1"), "{rescued}");
+    let mut node = tokio::process::Command::from(site.command("node --config node-1.toml"));
+    let mut node = node
+        .stdout(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    // The command begins before the node can tell it the cluster key.
+    site.roost("cluster status --wait 1m");
+    let probes = Probes::at(site.file.nodes[0].metrics_address()).unwrap();
+    probes.until_ready(SLOWLY).await.unwrap();
+    assert_lamps(site, lamps).await;
+    site.roost("hub list --connection-string cluster.key");
+    node.kill().await.unwrap();
+}
+
+async fn trim_second(site: &Site) {
+    // Devices send over HTTPS to an address that the backups did not know.
+    site.roost(&format!(
+        "hub set aliases={} --hub {FIRST}",
+        site.file.hostname
+    ));
+    let (kept, trimmed) = (fill(site, FIRST).await, fill(site, SECOND).await);
+    let (first, second) = (site.hub(FIRST).owner, site.hub(SECOND).owner);
+    let earliest = async |owner: &ServiceClient, partition| {
+        let event = owner.first_event(partition, "from=earliest").await.unwrap();
+        event.unwrap().sequence_number
+    };
+    let before = (
+        earliest(&first, kept).await,
+        earliest(&second, trimmed).await,
+    );
+    site.roost("hub set retention.partition_size=16MiB --hub second.test");
+    let dropped = async || {
+        (earliest(&second, trimmed).await > before.1)
+            .then_some(())
+            .ok_or("all are there")
+    };
+    until("fewer events", SLOWLY, dropped).await.unwrap();
+    assert_eq!(earliest(&first, kept).await, before.0);
+}
+
+/// The size of the files in a folder, in which a node may be deleting some.
+fn bytes_in(folder: &Path) -> u64 {
+    let entries = folder.read_dir().unwrap();
+    entries
+        .filter_map(|entry| Some(entry.ok()?.metadata().ok()?.len()))
+        .sum()
+}
