@@ -8,13 +8,14 @@ NODES ?=
 DATA ?= roost-data
 MINUTES ?= 10
 FAULTS ?=
+OLD ?=
 SECONDS_EACH ?= 300
 CARGO := scripts/cargo.sh
 SETUP := scripts/setup.sh
 FLAGS := --release --ignore-rust-version
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check test chaos package fuzz bench fmt lint clean-data
+.PHONY: help setup build dev check test chaos package test-install fuzz bench fmt lint clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -47,6 +48,11 @@ package: ## build a Debian package and an archive with checksums into dist/
 	@$(SETUP) build
 	@scripts/build.sh
 	@scripts/package.sh
+
+test-install: ## as root: install, upgrade (from OLD=BINARY), rescue and restore in Debian containers
+	@$(SETUP) build
+	@scripts/build.sh
+	@scripts/test-install.sh roost $(OLD)
 
 fuzz: ## look for bytes that break the AMQP decoders and engine (SECONDS_EACH=300)
 	@$(SETUP) build
