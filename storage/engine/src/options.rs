@@ -16,7 +16,7 @@ const SYNC_STEP_BYTES: u64 = 1 << 20;
 /// a twentieth when idle, and grows by 5 % every 0.4 s on demand. An unthrottled flush delays every fsync, by
 /// half a second and more on a slow disk; one that is slower than a client fills the next memtables stalls
 /// all writes for seconds. The rate starts at half, so that the flush of a crash recovery is not slowed.
-const BACKGROUND_BYTES: i64 = 640 << 20;
+const BACKGROUND_BYTES: i64 = 1280 << 20;
 /// The refill period of the rate limiter. RocksDB tunes the rate after a hundred of them.
 const BACKGROUND_STEP: Duration = Duration::from_millis(4);
 /// Compactions get priority over flushes once in this many times; RocksDB's default.
@@ -196,11 +196,11 @@ mod tests {
         // RocksDB begins in the middle, and looks at what is needed when it writes something later on.
         std::thread::sleep(101 * BACKGROUND_STEP);
         let least = BACKGROUND_BYTES as usize / 20;
+        let begin = Instant::now();
         for number in 0..16_u8 {
             let value = vec![number; least / 8];
             database.put([number], value).unwrap();
         }
-        let begin = Instant::now();
         database.flush().unwrap();
         let took = begin.elapsed();
         let bound = Duration::from_secs(1);
