@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Follows docs/operations.md, backup.md and rescue.md on fresh Debian machines, from installing the package to purging
-# it. The commands are those of the documentation: change both together.
+# Follows docs/operations.md, certificates.md, nodes.md, upgrades.md, backup.md and rescue.md on fresh Debian machines,
+# from installing the package to purging it. The commands are those of the documentation: change both together.
 #
 #   scripts/test-install.sh BINARY [OLD_BINARY]      as root, on Debian
 #
