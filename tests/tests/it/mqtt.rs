@@ -2,7 +2,7 @@
 
 mod acknowledgements;
 mod credentials;
-mod farewell;
+mod drain;
 mod filters;
 mod flood;
 mod malformed;

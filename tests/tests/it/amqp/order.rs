@@ -191,7 +191,7 @@ async fn what_exceeds_the_credit_ends_the_link() {
     let condition = "amqp:link:transfer-limit-exceeded";
     assert_farewell(&mut peer, "no credit", "detach", condition);
     assert!(device.events().await.is_empty());
-    // Whoever gives a link more credit than there is to send takes nothing from anyone.
+    // The largest possible credit on a link is accepted and does not affect other clients.
     let receiver = frames::attach(41, Role::Receiver, "$cbs");
     peer.attached(&receiver).unwrap();
     peer.say(&frames::credit(41, 77, u32::MAX)).unwrap();

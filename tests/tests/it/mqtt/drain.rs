@@ -31,10 +31,10 @@ async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instan
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn devices_leave_one_after_the_other_and_are_served_until_then() {
-    let hub = OwnHub::start("farewell", 46, 1, &[]).await;
+    let hub = OwnHub::start("drain", 46, 1, &[]).await;
     let address = hub.node(1).mqtt_address();
     let devices = (0..DEVICES).map(async |number| {
-        let device = hub.device(&format!("farewell-{number}")).await.credential;
+        let device = hub.device(&format!("drain-{number}")).await.credential;
         let options = hub.trust().options(address, &device);
         (Client::connect(options).await.unwrap(), device)
     });
