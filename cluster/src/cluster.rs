@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
-use crate::config::{ClusterConfig, StorageConfig};
+use crate::config::{ClusterSettings, StorageConfig};
 use crate::confirm::Confirmer;
 use crate::hosted_unit::HostedUnit;
 use crate::ids::{FIRST_UNIT, META_GROUP};
@@ -55,8 +55,8 @@ pub enum StartError {
 impl Cluster {
     /// Opens the node's storage and starts its replicas. Returns at once; [`Cluster::readiness`]
     /// tells when it serves. `first_unit` is what the very first start of a cluster creates.
-    pub async fn start(
-        config: ClusterConfig,
+    pub async fn launch(
+        config: ClusterSettings,
         storage: &StorageConfig,
         transport: Arc<dyn Transport>,
         clock: Arc<dyn Clock>,
@@ -64,13 +64,13 @@ impl Cluster {
     ) -> Result<Cluster, StartError> {
         check(&config)?;
         let storage = Storage::open(storage, config.me())?;
-        Cluster::start_on(storage, config, transport, clock, first_unit).await
+        Cluster::launch_on(storage, config, transport, clock, first_unit).await
     }
 
-    /// As [`Cluster::start`], on storage that is open already.
-    pub async fn start_on(
+    /// As [`Cluster::launch`], on storage that is open already.
+    pub async fn launch_on(
         storage: Storage,
-        config: ClusterConfig,
+        config: ClusterSettings,
         transport: Arc<dyn Transport>,
         clock: Arc<dyn Clock>,
         first_unit: NewUnit,
@@ -185,7 +185,7 @@ impl Cluster {
     }
 }
 
-fn check(config: &ClusterConfig) -> Result<(), StartError> {
+fn check(config: &ClusterSettings) -> Result<(), StartError> {
     if config.node_id == 0 {
         return Err(StartError::Config(
             "cluster.node_id must be 1 or more".into(),

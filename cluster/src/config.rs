@@ -12,7 +12,7 @@ use crate::transport::tcp::CertificatePaths;
 /// The `[cluster]` table of a node's configuration.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ClusterConfig {
+pub struct ClusterSettings {
     /// Name that all nodes of the cluster share; links between differing names are refused.
     #[serde(default = "default_name")]
     pub name: String,
@@ -96,9 +96,9 @@ pub struct StorageConfig {
     pub cache_bytes: usize,
 }
 
-// === impl ClusterConfig ===
+// === impl ClusterSettings ===
 
-impl ClusterConfig {
+impl ClusterSettings {
     /// How long events are kept whatever their age, unless configured otherwise.
     pub const CLOCK_SETTLE: Duration = Duration::from_secs(3600);
 
@@ -115,12 +115,12 @@ impl ClusterConfig {
     }
 }
 
-fn default_name() -> String {
+pub(crate) fn default_name() -> String {
     "roost".into()
 }
 
 fn default_clock_settle() -> Duration {
-    ClusterConfig::CLOCK_SETTLE
+    ClusterSettings::CLOCK_SETTLE
 }
 
 fn newest_level() -> Level {

@@ -15,7 +15,7 @@ use roost_model::NodeId;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::config::{ClusterConfig, RaftTimings};
+use crate::config::{ClusterSettings, RaftTimings};
 use crate::confirm::{Claim, Confirmer};
 use crate::raft::Raft;
 use crate::raft::encoding::term_of;
@@ -67,7 +67,7 @@ pub(crate) struct Group {
 
 /// The parts of its node that a replica needs.
 pub(crate) struct Host<'a> {
-    pub(crate) config: &'a ClusterConfig,
+    pub(crate) config: &'a ClusterSettings,
     pub(crate) storage: &'a Storage,
     pub(crate) network: &'a Network,
     pub(crate) confirmer: &'a Arc<Confirmer>,

@@ -1,5 +1,7 @@
 //! Functions of the first release, whose clusters had one hub. They mean the first hub.
 
+mod config;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use bytes::Bytes;
 use roost_model::{NodeId, PartitionId};
 use tokio::sync::watch;
 
+pub use self::config::ClusterConfig;
 use crate::comparing::{Comparison, ComparisonError};
 use crate::partition::PartitionHandle;
 use crate::reading::Fitness;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
-use crate::config::ClusterConfig;
+use crate::config::ClusterSettings;
 use crate::confirm::Confirmer;
 use crate::group::{Group, Host};
 use crate::hosted_unit::HostedUnit;
@@ -35,7 +35,7 @@ pub struct Cluster {
 /// The node's storage, links, replicas and view of the meta state.
 pub(crate) struct Shared {
     pub(crate) me: NodeId,
-    pub(crate) config: ClusterConfig,
+    pub(crate) config: ClusterSettings,
     pub(crate) clock: Arc<ClusterClock>,
     /// The same, for the layers above.
     pub(crate) time: Arc<dyn Clock>,
@@ -204,7 +204,7 @@ impl Shared {
 }
 
 /// The cluster's identity for handshakes. The first release sends none.
-pub(crate) fn identity(config: &ClusterConfig, meta: &MetaState) -> Option<ClusterIdentity> {
+pub(crate) fn identity(config: &ClusterSettings, meta: &MetaState) -> Option<ClusterIdentity> {
     (config.newest_level > Level::FIRST).then_some(ClusterIdentity {
         cluster: meta.cluster,
         level: meta.level,

@@ -26,8 +26,8 @@ use std::path::{Path, PathBuf};
 
 use roost_actors::Timings;
 use roost_amqp::AmqpConfig;
-use roost_cluster::{ClusterConfig, HubSettings, NewUnit, StorageConfig};
-use roost_edge::{ProxyConfig, TlsConfig};
+use roost_cluster::{ClusterSettings, HubSettings, NewUnit, StorageConfig};
+use roost_edge::{ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
 use roost_model::{HubConfiguration, Limits};
 use roost_mqtt::MqttConfig;
@@ -46,10 +46,10 @@ pub(crate) use variables::unknown as unknown_variables;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeConfig {
-    pub(crate) cluster: ClusterConfig,
+    pub(crate) cluster: ClusterSettings,
     pub(crate) storage: StorageConfig,
     pub(crate) hub: HubConfig,
-    pub(crate) tls: TlsConfig,
+    pub(crate) tls: TlsSettings,
     #[serde(default)]
     pub(crate) mqtt: MqttConfig,
     #[serde(default)]
@@ -170,5 +170,7 @@ fn absolute(path: &Path, folder: &Path) -> Result<PathBuf, ConfigError> {
     }
 }
 
+#[cfg(test)]
+mod released_tests;
 #[cfg(test)]
 mod tests;

@@ -140,7 +140,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
     };
     let transport = TcpTransport::bind(config.cluster.listen, &config.cluster.certificates)
         .with_context(|| format!("cannot listen for other nodes on {}", config.cluster.listen))?;
-    let cluster = Cluster::start(
+    let cluster = Cluster::launch(
         config.cluster.clone(),
         &config.storage,
         Arc::new(transport),

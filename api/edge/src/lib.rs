@@ -35,6 +35,6 @@ pub use session::{Receipt, Session};
 pub use setting::{ZeroSetting, none_is_zero};
 pub use time_slice::TimeSlice;
 pub use tls::{
-    CertificateFiles, CertificateSummary, InvalidKey, ServerTls, TlsConfig, TlsError,
+    CertificateFiles, CertificateSummary, InvalidKey, ServerTls, TlsConfig, TlsError, TlsSettings,
     private_key_from,
 };

@@ -34,7 +34,7 @@ use sessions::ShortSessions;
 /// The `[tls]` table: what the client-facing listeners present.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct TlsConfig {
+pub struct TlsSettings {
     /// Certificate chain, PEM, the server's own first. Its names must cover what clients dial.
     pub certificate: PathBuf,
     /// Private key, PEM.
@@ -43,6 +43,16 @@ pub struct TlsConfig {
     /// an ECDSA key. A client is shown the first that it can read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub additional: Vec<CertificateFiles>,
+}
+
+/// [`TlsSettings`] with one certificate. Programs of the first release write it as a literal, so it never gains a field.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TlsConfig {
+    /// See [`TlsSettings::certificate`].
+    pub certificate: PathBuf,
+    /// See [`TlsSettings::key`].
+    pub key: PathBuf,
 }
 
 /// A certificate beside the first one.
@@ -61,6 +71,28 @@ pub struct CertificateFiles {
 // === impl TlsConfig ===
 
 impl TlsConfig {
+    /// Loads the files.
+    ///
+    /// # Errors
+    /// [`TlsError`] naming the file.
+    pub fn load(&self) -> Result<ServerTls, TlsError> {
+        ServerTls::load(self.clone().into())
+    }
+}
+
+impl From<TlsConfig> for TlsSettings {
+    fn from(TlsConfig { certificate, key }: TlsConfig) -> Self {
+        Self {
+            certificate,
+            key,
+            additional: Vec::new(),
+        }
+    }
+}
+
+// === impl TlsSettings ===
+
+impl TlsSettings {
     /// Loads the files.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use roost_actors::{ActorSystem, Hubs, Timings};
 use roost_cluster::{
-    Cluster, ClusterConfig, NewUnit, PartitionHandle, Storage, StorageConfig, blocking,
+    Cluster, ClusterSettings, NewUnit, PartitionHandle, Storage, StorageConfig, blocking,
 };
 use roost_edge::Edge;
 use roost_engine::LogDrive;
@@ -61,7 +61,7 @@ pub(super) enum Standstill {
 /// A node's configuration.
 #[derive(Debug, Clone)]
 pub(super) struct NodePlan {
-    pub config: ClusterConfig,
+    pub config: ClusterSettings,
     pub unit: NewUnit,
     pub hub: HubName,
     pub timings: Timings,
@@ -404,7 +404,7 @@ async fn start(
     let node = plan.config.me();
     let transport = Arc::new(network.bind(node));
     let cluster =
-        Cluster::start_on(storage, plan.config, transport, Arc::new(clock), plan.unit).await?;
+        Cluster::launch_on(storage, plan.config, transport, Arc::new(clock), plan.unit).await?;
     let hubs = Hubs::start(cluster, plan.timings);
     let system = hubs.first();
     let edge = Edge::for_hubs(&hubs, plan.hub);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use roost_actors::Timings;
 use roost_cluster::transport::tcp::CertificatePaths;
-use roost_cluster::{ClusterConfig, HubSettings, NewUnit, PeerConfig, RaftTimings};
+use roost_cluster::{ClusterSettings, HubSettings, NewUnit, PeerConfig, RaftTimings};
 use roost_model::{
     ByteSize, EventSources, HubConfiguration, HubName, Level, Limits, MessageSource, Retention,
 };
@@ -49,7 +49,7 @@ pub(super) fn draw(seed: u64, node_id: u64, founders: &[u64]) -> anyhow::Result<
     let hub = HubName::parse(HUB)?;
     let unused = PathBuf::new;
     Ok(NodePlan {
-        config: ClusterConfig {
+        config: ClusterSettings {
             name: "sim".to_owned(),
             node_id,
             listen: address(node_id),

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
 use super::survivor::{StoredReplica, Survivor, open_partition};
-use crate::config::ClusterConfig;
+use crate::config::ClusterSettings;
 use crate::confirm::is_majority;
 use crate::ids::partition_group;
 use crate::meta::MetaState;
@@ -27,7 +27,7 @@ const DIAL: Duration = Duration::from_secs(3);
 /// The replicas that the survivors hold. Its methods block on the disk.
 #[derive(Debug)]
 pub struct Rescue {
-    config: ClusterConfig,
+    config: ClusterSettings,
     dir: PathBuf,
     /// This node first.
     survivors: Vec<Survivor>,
@@ -81,7 +81,7 @@ impl Rescue {
     /// # Errors
     /// A folder is empty, in use, damaged, or of another node or cluster.
     pub fn inspect(
-        config: &ClusterConfig,
+        config: &ClusterSettings,
         dir: &Path,
         others: &[PathBuf],
     ) -> Result<Rescue, RecoveryError> {

@@ -9,7 +9,7 @@ use roost_partition::{BackupRow, Partition, PartitionBackup};
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
 use crate::backup::HubRecord;
-use crate::config::ClusterConfig;
+use crate::config::ClusterSettings;
 use crate::hub_admin::new_cluster_key;
 use crate::ids::partition_group;
 use crate::meta::{MetaCommand, MetaRejection, MetaState};
@@ -60,7 +60,7 @@ impl Restore {
     pub async fn commit(
         self,
         hubs: Vec<(HubRecord, impl AsRef<[PartitionBackup]>)>,
-        config: &ClusterConfig,
+        config: &ClusterSettings,
         now: Timestamp,
     ) -> Result<(), RecoveryError> {
         let mut state = MetaState {

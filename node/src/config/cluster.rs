@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use roost_cluster::ClusterConfig;
+use roost_cluster::ClusterSettings;
 
 use super::ConfigError;
 
 /// Without an advertised address, peers dial the one in their list.
-pub(super) fn complete(config: &mut ClusterConfig) {
+pub(super) fn complete(config: &mut ClusterSettings) {
     if config.advertise.is_none() {
         let own = config.peers.iter().find(|peer| peer.id == config.node_id);
         config.advertise = own.map(|peer| peer.address.clone());
@@ -15,11 +15,11 @@ pub(super) fn complete(config: &mut ClusterConfig) {
 }
 
 /// Whether the node is one of those that form the cluster.
-pub(super) fn is_founder(config: &ClusterConfig) -> bool {
+pub(super) fn is_founder(config: &ClusterSettings) -> bool {
     config.peers.iter().any(|peer| peer.id == config.node_id)
 }
 
-pub(super) fn validate(config: &ClusterConfig) -> Result<(), ConfigError> {
+pub(super) fn validate(config: &ClusterSettings) -> Result<(), ConfigError> {
     let invalid = |key, problem: &str| Err(ConfigError::invalid(key, problem.to_owned()));
     if config.name.is_empty() {
         return invalid("cluster.name", "must not be empty");

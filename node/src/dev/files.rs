@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use roost_actors::Timings;
 use roost_amqp::AmqpConfig;
 use roost_cluster::transport::tcp::CertificatePaths;
-use roost_cluster::{ClusterConfig, PeerConfig, RaftTimings, StorageConfig};
-use roost_edge::{ProxyConfig, TlsConfig};
+use roost_cluster::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig};
+use roost_edge::{ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
 use roost_model::{ByteSize, HubName, Level, Limits};
 use roost_mqtt::MqttConfig;
@@ -71,7 +71,7 @@ pub(super) fn prepare(
             key: link.key,
         };
         let config = NodeConfig {
-            cluster: ClusterConfig {
+            cluster: ClusterSettings {
                 name: settings.hub.clone(),
                 node_id: id,
                 listen: node.socket(CLUSTER_PORT),
@@ -79,7 +79,7 @@ pub(super) fn prepare(
                 certificates,
                 peers: peers.clone(),
                 raft: RaftTimings::default(),
-                clock_settle: ClusterConfig::CLOCK_SETTLE,
+                clock_settle: ClusterSettings::CLOCK_SETTLE,
                 newest_level: Level::NEWEST,
                 trusts_disks: false,
             },
@@ -88,7 +88,7 @@ pub(super) fn prepare(
                 cache_bytes: CACHE.bytes() as usize,
             },
             hub: hub.clone(),
-            tls: TlsConfig {
+            tls: TlsSettings {
                 certificate: server.certificate.clone(),
                 key: server.key.clone(),
                 additional: vec![rsa.files()],

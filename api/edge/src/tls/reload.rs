@@ -15,13 +15,13 @@ use tokio::sync::watch;
 
 use super::hubs::HubIdentities;
 use super::identity::{Identity, TlsError};
-use super::{TlsConfig, server_config};
+use super::{TlsSettings, server_config};
 use crate::metrics;
 
 /// The listeners' certificates, from files that may be replaced. Clones share it.
 #[derive(Debug, Clone)]
 pub struct ServerTls {
-    files: TlsConfig,
+    files: TlsSettings,
     config: Arc<ServerConfig>,
     current: Arc<Current>,
 }
@@ -43,7 +43,7 @@ struct Presented {
 // === impl ServerTls ===
 
 impl ServerTls {
-    pub(super) fn load(files: TlsConfig) -> Result<ServerTls, TlsError> {
+    pub(super) fn load(files: TlsSettings) -> Result<ServerTls, TlsError> {
         let presented = Presented::read(&files)?;
         presented.report("serving with the certificate");
         let path = files.certificate.clone();
@@ -147,7 +147,7 @@ impl ResolvesServerCert for Current {
 }
 
 impl Presented {
-    fn read(files: &TlsConfig) -> Result<Presented, TlsError> {
+    fn read(files: &TlsSettings) -> Result<Presented, TlsError> {
         // Looked at before they are read: a file that changes in between is read once more.
         let seen = modified(files);
         let mut identities = Vec::new();
@@ -187,7 +187,7 @@ fn is_missing(path: &Path) -> bool {
     fs::metadata(path).is_err()
 }
 
-fn modified(files: &TlsConfig) -> Vec<Option<SystemTime>> {
+fn modified(files: &TlsSettings) -> Vec<Option<SystemTime>> {
     let modified = |path: &Path| fs::metadata(path).ok()?.modified().ok();
     let files = files.files();
     files

@@ -9,12 +9,12 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConnection};
 use super::*;
 use crate::tls::CertificateFiles;
 
-fn write(folder: &Path, name: &str) -> TlsConfig {
+fn write(folder: &Path, name: &str) -> TlsSettings {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     let certificate = params.self_signed(&key).unwrap();
-    let files = TlsConfig {
+    let files = TlsSettings {
         certificate: folder.join("server.pem"),
         key: folder.join("server-key.pem"),
         additional: Vec::new(),
