@@ -6,10 +6,13 @@
 //! Source: azure-iot-sdk-node, `device/transport/amqp/src/amqp.ts`; azure-iot-sdk-c,
 //! `iothub_service_client/src/iothub_messaging_ll.c`.
 
+mod device_nodes;
+
 use percent_encoding::percent_decode_str;
 use roost_model::{DeviceId, Identity, ModuleId, PartitionId};
 
 use crate::codec::Map;
+pub(crate) use device_nodes::DeviceNode;
 
 /// A node of the hub.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,19 +33,6 @@ pub(crate) enum Address {
     Events(EventsNode),
     /// The event stream by its path at the hub; the client is sent to the stream's own name.
     Redirected(String),
-}
-
-/// The nodes to which a device attaches links.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum DeviceNode {
-    /// Telemetry; a module's inputs as well.
-    Events,
-    /// Cloud-to-device messages.
-    DeviceBound,
-    /// Direct methods.
-    Methods,
-    /// The twin.
-    Twin,
 }
 
 /// A partition, read for a consumer group.
@@ -184,54 +174,11 @@ fn decoded(segment: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.into_owned())
 }
 
-// === impl DeviceNode ===
-
-impl DeviceNode {
-    fn parse(segments: &[&str]) -> Option<DeviceNode> {
-        let lower: Vec<String> = segments
-            .iter()
-            .map(|one| one.to_ascii_lowercase())
-            .collect();
-        let lower: Vec<&str> = lower.iter().map(String::as_str).collect();
-        match lower.as_slice() {
-            ["messages", "events"] => Some(DeviceNode::Events),
-            ["messages", "devicebound"] => Some(DeviceNode::DeviceBound),
-            ["methods", "devicebound"] => Some(DeviceNode::Methods),
-            ["twin"] => Some(DeviceNode::Twin),
-            _ => None,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    fn device(identity: &str, node: DeviceNode) -> Option<Address> {
-        Some(Address::Device(identity.parse().unwrap(), node))
-    }
-
-    #[test]
-    fn a_device_node_is_read_however_an_sdk_writes_it() {
-        for (text, identity, node) in [
-            ("/devices/d/messages/events", "d", DeviceNode::Events),
-            ("amqps://h/devices/d/twin", "d", DeviceNode::Twin),
-            (
-                "amqps://h:5671/devices/a%2Bb/messages/deviceBound",
-                "a+b",
-                DeviceNode::DeviceBound,
-            ),
-            (
-                "/devices/D/modules/m/methods/devicebound/",
-                "D/m",
-                DeviceNode::Methods,
-            ),
-        ] {
-            assert_eq!(Address::parse(text), device(identity, node), "{text}");
-        }
-    }
 
     #[test]
     fn nodes_of_the_service_are_read_in_any_case() {

@@ -17,16 +17,16 @@ mod commands;
 mod deliver;
 mod devices;
 mod done;
+mod feature;
 mod feedback;
 mod finish;
 mod hub;
 mod management;
 mod proof;
 mod reading;
+mod receiving;
 mod sending;
 mod settling;
-mod telemetry;
-mod twin;
 
 use std::collections::HashMap;
 use std::io;

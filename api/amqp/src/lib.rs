@@ -47,6 +47,7 @@
 //! | `frame`, `sasl` | frames and protocol headers, mechanisms |
 //! | `server` | listeners: TLS, and WebSockets that the HTTPS listener hands over |
 //! | `connection` | one task for each connection: events of the engine become calls of the hub |
+//! | `connection::feature` | the handlers of a device's links, one feature to a file |
 //! | `link`, `address` | what links are for, and their names |
 //! | `entity`, `error`, `reader_client` | refusals, in the words that each client acts on |
 //! | `message` | what the hub's messages are in AMQP, and back |

@@ -7,7 +7,7 @@ pub(crate) mod replies;
 
 use std::collections::VecDeque;
 
-use roost_model::limits::{MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_CONFIGURABLE_TWIN_BYTES};
+use roost_model::limits::MAX_CONFIGURABLE_MESSAGE_BYTES;
 use roost_model::{Identity, Limits};
 
 use crate::address::{DeviceNode, Ids};
@@ -75,7 +75,8 @@ impl Kind {
     /// Deliveries of the client that the hub holds at most.
     pub(crate) fn window(&self) -> u32 {
         match self {
-            Kind::Requests(_) | Kind::Device(_, DeviceNode::Twin, _) => REQUESTS,
+            Kind::Requests(_) => REQUESTS,
+            Kind::Device(_, node, _) if node.spec().takes_requests => REQUESTS,
             _ => MESSAGES,
         }
     }
@@ -87,8 +88,7 @@ impl Kind {
             _ if role == Role::Receiver => MAX_CONFIGURABLE_MESSAGE_BYTES,
             // Sent before anything is proved.
             Kind::Requests(_) => return MAX_REQUEST,
-            Kind::Device(_, DeviceNode::Twin, _) => MAX_CONFIGURABLE_TWIN_BYTES,
-            Kind::Device(_, DeviceNode::Methods, _) => limits.max_method_payload_bytes,
+            Kind::Device(_, node, _) => node.spec().max_body_bytes.map_or(0, |max| max(limits)),
             Kind::Commands(_) => limits.max_devicebound_bytes,
             _ => limits.max_batch_bytes.max(limits.max_message_bytes),
         };
@@ -111,10 +111,7 @@ impl Kind {
             Kind::Requests(Service::Management) | Kind::Replies(Service::Management, _) => {
                 "management"
             }
-            Kind::Device(_, DeviceNode::Events, _) => "telemetry",
-            Kind::Device(_, DeviceNode::DeviceBound, _) => "devicebound",
-            Kind::Device(_, DeviceNode::Methods, _) => "methods",
-            Kind::Device(_, DeviceNode::Twin, _) => "twin",
+            Kind::Device(_, node, _) => node.spec().label,
             Kind::Commands(_) => "commands",
             Kind::Feedback(_) => "feedback",
             Kind::FileNotifications => "file-notifications",

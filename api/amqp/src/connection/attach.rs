@@ -5,7 +5,7 @@ use roost_edge::Refusal;
 use roost_model::ErrorCode;
 
 use super::Connection;
-use crate::address::{Address, DeviceNode, EventsNode, Ids};
+use crate::address::{Address, EventsNode, Ids};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Role, SenderSettleMode};
 use crate::engine::{Accept, Attaching, LinkId};
@@ -283,16 +283,6 @@ pub(super) fn events_path(node: &EventsNode) -> [String; 5] {
         "Partitions".to_owned(),
         node.partition.to_string(),
     ]
-}
-
-/// Whether a device has links of this role at a node.
-pub(super) fn has_links(node: DeviceNode, role: Role, is_module: bool) -> bool {
-    match (node, role) {
-        // Modules get the messages of their inputs where they send their outputs.
-        (DeviceNode::Events, Role::Receiver) => is_module,
-        (DeviceNode::DeviceBound, Role::Sender) => false,
-        _ => true,
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use roost_edge::{CloseReason, ConnectRequest, Credential, Departure, Refusal, Se
 use roost_model::{Channels, ConnectionEpoch, ErrorCode, Identity};
 use tokio::sync::oneshot;
 
-use super::attach::{address_of, has_links};
+use super::attach::address_of;
 use super::cbs::renew;
 use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
@@ -14,7 +14,7 @@ use crate::codec::{Role, Value};
 use crate::engine::{Attaching, LinkId};
 use crate::error;
 use crate::link::Kind;
-use crate::link::device::{Device, channel};
+use crate::link::device::Device;
 
 impl Connection {
     /// A link of a device wants to attach; the device may have to attach first.
@@ -24,7 +24,7 @@ impl Connection {
         node: DeviceNode,
         attaching: Attaching,
     ) -> Result<(), Refusal> {
-        if !has_links(node, attaching.role, identity.is_module()) {
+        if !node.admits(attaching.role, identity.is_module()) {
             return Err(Refusal::new(
                 ErrorCode::OperationNotAvailableInCurrentTier,
                 "a device has no such link in this direction",
@@ -146,7 +146,7 @@ impl Connection {
         let Some((node, device)) = self.node_of(identity, &attaching) else {
             return;
         };
-        let Some(channel) = channel(node, attaching.role) else {
+        let Some(channel) = node.channel(attaching.role) else {
             self.accept_device(identity, node, attaching);
             return;
         };
@@ -234,12 +234,8 @@ impl Connection {
             return;
         };
         if device.links.get(&(node, role)) == Some(&id) {
-            device.links.remove(&(node, role));
-            device.full = None;
-            if node == DeviceNode::Methods {
-                device.methods.clear();
-            }
-            if let (Some(channel), Some(session)) = (channel(node, role), device.session.clone())
+            device.remove_link(node, role);
+            if let (Some(channel), Some(session)) = (node.channel(role), device.session.clone())
                 && !device.links.is_empty()
             {
                 self.start_work(async move {

@@ -4,7 +4,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use roost_edge::{Delivery, MethodReply, Session};
-use roost_model::{Channel, LockToken, Settlement};
+use roost_model::{LockToken, Settlement};
 use tokio::sync::oneshot;
 
 use roost_edge::Credential;
@@ -53,6 +53,15 @@ impl Device {
         self.links.get(&(node, Role::Receiver)).copied()
     }
 
+    /// Forgets a link, and the state that ends with it.
+    pub(crate) fn remove_link(&mut self, node: DeviceNode, role: Role) {
+        self.links.remove(&(node, role));
+        self.full = None;
+        if node == DeviceNode::Methods {
+            self.methods.clear();
+        }
+    }
+
     /// Whether something is to wait for the link that it is for.
     pub(crate) fn is_early(&self, delivery: &Delivery) -> bool {
         let node = match delivery {
@@ -87,15 +96,6 @@ impl Device {
     /// Whether nothing keeps it here.
     pub(crate) fn is_idle(&self) -> bool {
         self.links.is_empty() && self.waiting.is_empty()
-    }
-}
-
-/// The channel to which such a link subscribes a device.
-pub(crate) fn channel(node: DeviceNode, role: Role) -> Option<Channel> {
-    match (node, role) {
-        (DeviceNode::DeviceBound, Role::Receiver) => Some(Channel::DeviceBound),
-        (DeviceNode::Methods, Role::Receiver) => Some(Channel::Methods),
-        _ => None,
     }
 }
 

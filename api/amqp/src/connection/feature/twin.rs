@@ -8,11 +8,11 @@ use roost_model::{Channel, ErrorCode, Identity};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{Connection, Done};
 use crate::address::DeviceNode;
 use crate::backlog::Held;
 use crate::codec::message::{Body, Message, MessageId, Properties};
 use crate::codec::{Encode as _, Map, Value, delivery_state::DeliveryState};
+use crate::connection::{Connection, Done};
 use crate::engine::{Delivery, Outgoing};
 
 const REPORTED: &str = "/properties/reported";
@@ -38,7 +38,7 @@ struct TwinResponse {
 }
 
 impl Connection {
-    pub(super) fn twin_request(&mut self, identity: &Identity, delivery: &Delivery, held: Held) {
+    pub(super) fn on_twin_request(&mut self, identity: &Identity, delivery: &Delivery, held: Held) {
         let _ = self
             .engine
             .settle(delivery.link, delivery.delivery, DeliveryState::Accepted);
@@ -75,7 +75,7 @@ impl Connection {
     }
 
     /// Sends something on the device's receiver, be it the answer to a request.
-    pub(super) fn twin_message(
+    pub(in crate::connection) fn twin_message(
         &mut self,
         identity: &Identity,
         message: Bytes,
@@ -88,7 +88,7 @@ impl Connection {
     }
 
     /// Tells the device of its desired properties.
-    pub(super) fn desired(&mut self, identity: &Identity, version: u64, patch: Bytes) {
+    pub(super) fn send_desired(&mut self, identity: &Identity, version: u64, patch: Bytes) {
         let annotations = Map::new()
             .symbol("resource", "/properties/desired")
             .symbol("version", long(version));

@@ -1,62 +1,19 @@
-//! Messages from the client.
+//! Telemetry of devices, single or in batches.
 
 use futures::future::try_join_all;
 use roost_edge::{Receipt, Refusal, Session};
 use roost_model::{ErrorCode, Event, Identity};
 use tokio::sync::oneshot;
 
-use super::{Connection, Done};
-use crate::address::{DeviceNode, Ids};
 use crate::backlog::Held;
-use crate::codec::Role;
-use crate::codec::delivery_state::DeliveryState;
-use crate::engine::{Delivery, DeliveryId, LinkId};
-use crate::link::{Kind, Service};
-use crate::{error, message, metrics};
-
-/// The kind of a link's deliveries; a copy, so that the link is not borrowed.
-enum Incoming {
-    Request(Service),
-    Device(Identity, DeviceNode),
-    Command(Option<Ids>),
-    /// Such a link has no deliveries from the client.
-    None,
-}
+use crate::connection::{Connection, Done};
+use crate::engine::Delivery;
+use crate::message;
 
 impl Connection {
-    pub(super) fn delivered(&mut self, delivery: &Delivery) {
-        let Some(link) = self.links.get_mut(&delivery.link) else {
-            return;
-        };
-        metrics::received(link.kind.label(), delivery.payload.len());
-        link.held += 1;
-        let held = self.backlog.hold(delivery.link, delivery.payload.len());
-        let incoming = match &link.kind {
-            Kind::Requests(service) => Incoming::Request(*service),
-            Kind::Device(identity, node, Role::Sender) => Incoming::Device(identity.clone(), *node),
-            Kind::Commands(ids) => Incoming::Command(*ids),
-            _ => Incoming::None,
-        };
-        match incoming {
-            Incoming::Request(Service::Cbs) => self.token_put(delivery, held),
-            Incoming::Request(Service::Management) => self.on_management_request(delivery, held),
-            Incoming::Device(identity, DeviceNode::Events) => {
-                self.telemetry(&identity, delivery, held);
-            }
-            Incoming::Device(identity, DeviceNode::Twin) => {
-                self.twin_request(&identity, delivery, held);
-            }
-            Incoming::Device(identity, DeviceNode::Methods) => {
-                self.method_answer(&identity, delivery);
-            }
-            Incoming::Device(_, DeviceNode::DeviceBound) | Incoming::None => {}
-            Incoming::Command(ids) => self.command(delivery, ids, held),
-        }
-    }
-
     /// Queues events behind the device's earlier ones, as soon as there is room in the hub's queue; they
     /// are settled when they are durable.
-    fn telemetry(&mut self, identity: &Identity, delivery: &Delivery, held: Held) {
+    pub(super) fn on_telemetry(&mut self, identity: &Identity, delivery: &Delivery, held: Held) {
         let (link, id, settled) = (delivery.link, delivery.delivery, delivery.settled);
         let events = match self.events(delivery) {
             Ok(events) => events,
@@ -123,25 +80,6 @@ impl Connection {
             return Err(too_large(format!("a batch has at most {most} bytes")));
         }
         Ok(())
-    }
-
-    /// Tells the client what became of its message.
-    pub(super) fn outcome(
-        &mut self,
-        link: LinkId,
-        delivery: DeliveryId,
-        result: Result<(), Refusal>,
-    ) {
-        let state = match result {
-            Ok(()) => DeliveryState::Accepted,
-            Err(refusal) => {
-                let peer = &self.peer;
-                tracing::debug!(%peer, code = %refusal.code(), "message refused: {refusal}");
-                DeliveryState::rejected(error::error(&refusal))
-            }
-        };
-        // Fails only with the link.
-        let _ = self.engine.settle(link, delivery, state);
     }
 }
 

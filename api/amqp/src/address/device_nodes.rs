@@ -1,0 +1,157 @@
+//! The table of the nodes to which a device attaches links. Their handlers are in `connection::feature`.
+
+use roost_model::limits::MAX_CONFIGURABLE_TWIN_BYTES;
+use roost_model::{Channel, Limits};
+
+use crate::codec::Role;
+
+/// One row of the table.
+pub(crate) struct NodeSpec {
+    /// The address behind `/devices/{device}[/modules/{module}]`, in any letter case.
+    path: &'static [&'static str],
+    /// The label of its links' metrics.
+    pub(crate) label: &'static str,
+    /// Bytes of the bodies in one message from the client; none where the client may not send.
+    pub(crate) max_body_bytes: Option<fn(&Limits) -> usize>,
+    /// Whether the hub answers each message from the client.
+    pub(crate) takes_requests: bool,
+    /// Whether a device is refused a receiving link.
+    only_modules_receive: bool,
+    /// The channel to which a receiving link subscribes.
+    channel: Option<Channel>,
+}
+
+macro_rules! device_nodes {
+    ($($(#[$doc:meta])* $node:ident { $($field:ident: $value:expr,)* })*) => {
+        /// A node of a device or module.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+        pub(crate) enum DeviceNode {
+            $($(#[$doc])* $node,)*
+        }
+
+        impl DeviceNode {
+            const ALL: &[DeviceNode] = &[$(DeviceNode::$node),*];
+
+            pub(crate) fn spec(self) -> &'static NodeSpec {
+                match self {
+                    $(DeviceNode::$node => &const { NodeSpec { $($field: $value),* } },)*
+                }
+            }
+        }
+    };
+}
+
+device_nodes! {
+    /// Telemetry. Modules get the messages of their inputs where they send their outputs.
+    Events {
+        path: &["messages", "events"],
+        label: "telemetry",
+        max_body_bytes: Some(|limits| limits.max_batch_bytes.max(limits.max_message_bytes)),
+        takes_requests: false,
+        only_modules_receive: true,
+        channel: None,
+    }
+    /// Cloud-to-device messages.
+    DeviceBound {
+        path: &["messages", "devicebound"],
+        label: "devicebound",
+        max_body_bytes: None,
+        takes_requests: false,
+        only_modules_receive: false,
+        channel: Some(Channel::DeviceBound),
+    }
+    /// Direct methods.
+    Methods {
+        path: &["methods", "devicebound"],
+        label: "methods",
+        max_body_bytes: Some(|limits| limits.max_method_payload_bytes),
+        takes_requests: false,
+        only_modules_receive: false,
+        channel: Some(Channel::Methods),
+    }
+    /// The twin. A request subscribes to desired properties, not the link.
+    Twin {
+        path: &["twin"],
+        label: "twin",
+        max_body_bytes: Some(|_| MAX_CONFIGURABLE_TWIN_BYTES),
+        takes_requests: true,
+        only_modules_receive: false,
+        channel: None,
+    }
+}
+
+impl DeviceNode {
+    pub(super) fn parse(segments: &[&str]) -> Option<DeviceNode> {
+        DeviceNode::ALL.iter().copied().find(|node| {
+            let path = node.spec().path;
+            let mut pairs = path.iter().zip(segments);
+            path.len() == segments.len()
+                && pairs.all(|(word, segment)| segment.eq_ignore_ascii_case(word))
+        })
+    }
+
+    /// Whether a client may attach a link in this role.
+    pub(crate) fn admits(self, role: Role, is_module: bool) -> bool {
+        match role {
+            Role::Sender => self.spec().max_body_bytes.is_some(),
+            Role::Receiver => is_module || !self.spec().only_modules_receive,
+        }
+    }
+
+    /// The channel to which a link in the client's `role` subscribes its device.
+    pub(crate) fn channel(self, role: Role) -> Option<Channel> {
+        self.spec().channel.filter(|_| role == Role::Receiver)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::address::Address;
+
+    fn device(identity: &str, node: DeviceNode) -> Option<Address> {
+        Some(Address::Device(identity.parse().unwrap(), node))
+    }
+
+    #[test]
+    fn a_device_node_is_read_however_an_sdk_writes_it() {
+        for (text, identity, node) in [
+            ("/devices/d/messages/events", "d", DeviceNode::Events),
+            ("amqps://h/devices/d/twin", "d", DeviceNode::Twin),
+            (
+                "amqps://h:5671/devices/a%2Bb/messages/deviceBound",
+                "a+b",
+                DeviceNode::DeviceBound,
+            ),
+            (
+                "/devices/D/modules/m/methods/devicebound/",
+                "D/m",
+                DeviceNode::Methods,
+            ),
+        ] {
+            assert_eq!(Address::parse(text), device(identity, node), "{text}");
+        }
+    }
+
+    #[test]
+    fn every_node_is_found_by_its_whole_path_only() {
+        for node in DeviceNode::ALL {
+            let path = node.spec().path;
+            assert_eq!(DeviceNode::parse(path), Some(*node));
+            assert_eq!(DeviceNode::parse(&path[..path.len() - 1]), None);
+            assert_eq!(DeviceNode::parse(&[path, &["x"]].concat()), None);
+        }
+    }
+
+    #[test]
+    fn nobody_sends_to_a_queue_and_only_modules_receive_inputs() {
+        let refused = |role, is_module| {
+            let nodes = DeviceNode::ALL.iter().copied();
+            Vec::from_iter(nodes.filter(|node| !node.admits(role, is_module)))
+        };
+        assert_eq!(refused(Role::Sender, false), [DeviceNode::DeviceBound]);
+        assert_eq!(refused(Role::Sender, true), [DeviceNode::DeviceBound]);
+        assert_eq!(refused(Role::Receiver, false), [DeviceNode::Events]);
+        assert_eq!(refused(Role::Receiver, true), []);
+    }
+}

@@ -1,0 +1,43 @@
+//! The features that a device reaches over AMQP, one to a file, and their handlers in both directions. Each has a row
+//! in the table of [`DeviceNode`]s.
+
+mod devicebound;
+mod method;
+mod telemetry;
+mod twin;
+
+use roost_edge::Delivery;
+use roost_model::Identity;
+
+use super::Connection;
+use crate::address::DeviceNode;
+use crate::backlog::Held;
+use crate::engine;
+
+impl Connection {
+    /// Handles a message that a device has sent to one of its nodes.
+    pub(super) fn on_device_message(
+        &mut self,
+        identity: &Identity,
+        node: DeviceNode,
+        message: &engine::Delivery,
+        held: Held,
+    ) {
+        match node {
+            DeviceNode::Events => self.on_telemetry(identity, message, held),
+            // Admits no sending link.
+            DeviceNode::DeviceBound => {}
+            DeviceNode::Methods => self.on_method_answer(identity, message),
+            DeviceNode::Twin => self.on_twin_request(identity, message, held),
+        }
+    }
+
+    /// Sends a delivery of the hub on the device's link for it.
+    pub(super) fn send_delivery(&mut self, identity: &Identity, delivery: Delivery) {
+        match delivery {
+            Delivery::Message(received) => self.send_devicebound(identity, &received),
+            Delivery::Method(request) => self.send_method_request(identity, request),
+            Delivery::Desired { version, patch } => self.send_desired(identity, version, patch),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Cloud-to-device messages on their way to the device.
+
+use roost_edge::ReceivedMessage;
+use roost_model::Identity;
+
+use crate::address::DeviceNode;
+use crate::connection::Connection;
+use crate::engine::Outgoing;
+use crate::message;
+
+/// Messages that the hub lets a session hold at a time (the window of its delivery pump); beyond that the oldest lock
+/// has expired.
+const MESSAGES_HELD: usize = 48;
+
+impl Connection {
+    /// Without a link for it the message's lock lapses, and it waits on.
+    pub(super) fn send_devicebound(&mut self, identity: &Identity, received: &ReceivedMessage) {
+        let Some(device) = self.devices.get_mut(identity) else {
+            return;
+        };
+        let Some(link) = device.receiver(DeviceNode::DeviceBound) else {
+            return;
+        };
+        if device.knows_lock(received.lock) {
+            return;
+        }
+        if let Some(link) = self.links.get_mut(&link) {
+            // Its lock has lapsed while it waited for credit, and the device could not complete it any more.
+            link.outbox.retain(|(waiting, _)| {
+                let lock = device.messages.get(&waiting.token);
+                let lapsed = lock.is_some_and(|lock| lock.sequence() == received.lock.sequence());
+                if lapsed {
+                    device.messages.remove(&waiting.token);
+                }
+                !lapsed
+            });
+            if link.outbox.len() >= MESSAGES_HELD
+                && let Some((lapsed, _)) = link.outbox.pop_front()
+            {
+                device.messages.remove(&lapsed.token);
+            }
+        }
+        let token = device.token();
+        device.messages.insert(token, received.lock);
+        let outgoing = Outgoing {
+            // The C# SDK takes the tag for the lock token.
+            tag: Some(*received.lock.as_bytes()),
+            token,
+            ..Outgoing::new(message::devicebound(identity, received))
+        };
+        self.send(link, outgoing, None);
+    }
+}

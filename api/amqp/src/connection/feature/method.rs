@@ -1,0 +1,121 @@
+//! Direct methods over a pair of links: a request to the device, and its answer with the same correlation id.
+
+use bytes::Bytes;
+use roost_edge::MethodRequest;
+use roost_model::Identity;
+use uuid::Uuid;
+
+use crate::address::DeviceNode;
+use crate::codec::delivery_state::DeliveryState;
+use crate::codec::message::{Body, Message, MessageId, Properties};
+use crate::codec::performative::{AmqpError, condition};
+use crate::codec::{Encode as _, Map};
+use crate::connection::Connection;
+use crate::engine::{Delivery, Outgoing};
+
+impl Connection {
+    pub(super) fn send_method_request(&mut self, identity: &Identity, request: MethodRequest) {
+        let Some(device) = self.devices.get_mut(identity) else {
+            return;
+        };
+        let Some(link) = device.receiver(DeviceNode::Methods) else {
+            // The reply goes, and its caller hears that the connection ended.
+            return;
+        };
+        device.methods.retain(|_, reply| !reply.is_over());
+        let id = *Uuid::new_v4().as_bytes();
+        let message = Message {
+            properties: Some(Properties {
+                // C, C# and Java look for a uuid.
+                correlation_id: Some(MessageId::Uuid(id)),
+                ..Properties::default()
+            }),
+            application_properties: Some(Map::new().string("IoThub-methodname", request.name)),
+            ..Message::data(request.payload)
+        };
+        device.methods.insert(id, request.reply);
+        self.send(link, Outgoing::new(message.to_bytes()), None);
+    }
+
+    /// A device's answer to a method.
+    pub(super) fn on_method_answer(&mut self, identity: &Identity, delivery: &Delivery) {
+        let answered = read_answer(&delivery.payload);
+        let state = match &answered {
+            Some(_) => DeliveryState::Accepted,
+            None => DeliveryState::rejected(AmqpError::new(
+                condition::INVALID_FIELD,
+                "an answer has the correlation id of its request and an IoThub-status",
+            )),
+        };
+        let _ = self.engine.settle(delivery.link, delivery.delivery, state);
+        let Some((id, status, payload)) = answered else {
+            return;
+        };
+        let device = self.devices.get_mut(identity);
+        match device.and_then(|device| device.methods.remove(&id)) {
+            Some(reply) => reply.send(status, payload.to_vec()),
+            None => {
+                let (peer, id) = (&self.peer, identity);
+                tracing::debug!(%peer, %id, "an answer to a method that nobody waits for");
+            }
+        }
+    }
+}
+
+fn read_answer(payload: &Bytes) -> Option<([u8; 16], i32, Bytes)> {
+    let message = Message::decode(payload).ok()?;
+    let id = match message.properties?.correlation_id? {
+        MessageId::Uuid(id) => id,
+        // Node's SDK sends back what it got as text or bytes.
+        MessageId::String(text) => *Uuid::parse_str(&text).ok()?.as_bytes(),
+        MessageId::Binary(bytes) => bytes[..].try_into().ok()?,
+        MessageId::Ulong(_) => return None,
+    };
+    let status = message.application_properties?;
+    let status = status.get("IoThub-status")?.as_integer()?;
+    let body = match message.body {
+        Body::Data(mut sections) if sections.len() == 1 => sections.remove(0),
+        _ => Bytes::new(),
+    };
+    Some((id, i32::try_from(status).ok()?, body))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::Value;
+
+    fn answer(id: MessageId, status: impl Into<Value>) -> Bytes {
+        let message = Message {
+            properties: Some(Properties {
+                correlation_id: Some(id),
+                ..Properties::default()
+            }),
+            application_properties: Some(Map::new().string("IoThub-status", status)),
+            ..Message::data(&b"{}"[..])
+        };
+        message.to_bytes()
+    }
+
+    #[test]
+    fn an_answer_is_found_by_its_id_in_whatever_type() {
+        let id = [9; 16];
+        let text = Uuid::from_bytes(id).to_string();
+        for given in [
+            MessageId::Uuid(id),
+            MessageId::Binary(Bytes::copy_from_slice(&id)),
+            MessageId::String(text),
+        ] {
+            let read = read_answer(&answer(given, 200_i32)).unwrap();
+            assert_eq!(read, (id, 200, Bytes::from_static(b"{}")));
+        }
+    }
+
+    #[test]
+    fn an_answer_without_status_or_id_is_none() {
+        assert_eq!(read_answer(&answer(MessageId::Ulong(1), 200_i32)), None);
+        let odd = answer(MessageId::Uuid([1; 16]), "ok");
+        assert_eq!(read_answer(&odd), None);
+        assert_eq!(read_answer(&Bytes::from_static(b"x")), None);
+    }
+}
