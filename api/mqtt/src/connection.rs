@@ -1,7 +1,6 @@
 //! One attached session and its end.
 
-mod open_messages;
-pub(crate) mod open_methods;
+pub(crate) mod feature;
 mod worker;
 
 use std::cell::{Cell, RefCell};
@@ -22,8 +21,7 @@ use tokio::sync::Mutex;
 use crate::error::{Ending, PacketError};
 use crate::subscriptions::Subscriptions;
 use crate::username::is_node_sdk;
-use open_messages::OpenMessages;
-use open_methods::OpenMethods;
+use feature::FeatureState;
 pub(crate) use worker::Worker;
 
 /// When a session ends, messages that were read get 50 × 100 ms at most to enter the hub's queue.
@@ -38,17 +36,14 @@ pub(crate) struct Connection {
     pub sink: MqttSink,
     /// The client's subscriptions.
     pub subscriptions: Subscriptions,
-    /// Methods that the client has been asked to do.
-    pub methods: OpenMethods,
-    /// The SDK for Node answers 400 to a method whose body is empty: it parses any as JSON.
-    pub needs_json: bool,
-    /// Messages that the client has been sent.
-    pub messages: OpenMessages,
+    features: FeatureState,
+    /// The user name names the SDK for Node.
+    is_node_sdk: bool,
     /// Held from the arrival of a message until the hub's queue has it. Handlers take it in the order of
     /// arrival, so a payload that comes in pieces can't be overtaken by the message behind it.
-    pub order: Mutex<()>,
+    order: Mutex<()>,
     /// The holder of `order` waits for the rest of a payload.
-    pub reading: Cell<bool>,
+    reading: Cell<bool>,
     ending: RefCell<Option<Ending>>,
     io: IoRef,
     /// A packet has come since the worker looked last.
@@ -72,9 +67,8 @@ impl Connection {
             io: connect.io().get_ref(),
             active: Cell::new(true),
             subscriptions,
-            methods: OpenMethods::default(),
-            needs_json: is_node_sdk(username),
-            messages: OpenMessages::default(),
+            features: FeatureState::default(),
+            is_node_sdk: is_node_sdk(username),
             order: Mutex::new(()),
             reading: Cell::new(false),
             ending: RefCell::new(None),
@@ -111,6 +105,15 @@ impl Connection {
     pub(crate) fn send(&self, packet: Publish, payload: Bytes) -> Result<(), EncodeError> {
         let packet = Encoded::Publish(packet, Some(payload));
         self.io.encode(packet, &Codec::new())
+    }
+
+    /// Reads a payload for the holder of `order`. Shares the framework's bytes, which hold a page of its read buffer:
+    /// the hub copies them into its record as soon as it takes the message.
+    async fn read_payload(&self, packet: v3::Publish) -> Result<bytes::Bytes, PacketError> {
+        self.reading.set(true);
+        let payload = packet.read_all().await;
+        self.reading.set(false);
+        Ok(bytes::Bytes::from_owner(payload?))
     }
 
     /// Closes the socket from this side.

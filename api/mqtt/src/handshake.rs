@@ -15,12 +15,10 @@ use roost_edge::{ConnectRequest, Credential, Departure, Edge, Session};
 use roost_model::limits::{MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_KEEP_ALIVE_SECONDS};
 use roost_model::{Event, Identity};
 
+use crate::connection::feature::telemetry;
 use crate::connection::{Connection, Worker};
 use crate::error::{ConnectRefusal, NotTelemetry};
-use crate::publish::RETAINED;
 use crate::slot::{Certificates, Slot};
-use crate::topic::Topic;
-use crate::topic::bag::Bag;
 use crate::username::Username;
 
 /// Bytes of the longest packet of a session, in either direction: the largest message that a hub can be told to
@@ -131,14 +129,11 @@ fn credential(
 }
 
 fn will_event(will: &LastWill, identity: &Identity) -> Result<Event, ConnectRefusal> {
-    let Some(Topic::Telemetry { bag }) = Topic::parse(&will.topic, identity) else {
+    let Some(bag) = telemetry::parse_topic(&will.topic, identity) else {
         let topic = NotTelemetry::new(&will.topic, identity);
         return Err(ConnectRefusal::WillTopic(topic));
     };
-    let mut bag = Bag::parse(bag);
-    if will.retain {
-        bag.add(RETAINED);
-    }
+    let bag = telemetry::properties(bag, will.retain);
     Ok(bag.into_event(Bytes::copy_from_slice(&will.message)))
 }
 
@@ -243,7 +238,8 @@ mod tests {
         };
         let identity = "d".parse().unwrap();
         let event = will_event(&will("devices/d/messages/events/a=b"), &identity).unwrap();
-        let expected = [("a", "b"), RETAINED].map(|(k, v)| (k.to_owned(), Some(v.to_owned())));
+        let expected =
+            [("a", "b"), telemetry::RETAINED].map(|(k, v)| (k.to_owned(), Some(v.to_owned())));
         assert_eq!(event.properties, expected);
         assert_eq!(event.body, "gone");
         for topic in [

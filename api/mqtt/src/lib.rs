@@ -17,9 +17,9 @@
 //! |---|---|
 //! | `server` | listeners, threads, start and stop |
 //! | `handshake` | CONNECT and CONNACK |
-//! | `publish`, `subscribe`, `twin` | what packets of a session do |
-//! | `deliver`, `devicebound`, `method` | what the hub has for a device |
+//! | `subscribe`, `filter` | SUBSCRIBE, and how a filter matches a topic |
 //! | `connection` | the state of a session and its end |
+//! | `connection::feature` | PUBLISH in both directions: each feature's topics, handlers and state |
 //! | [`azure`] | user name, password and topics as the SDKs write them |
 //! | [`client`] | the device side |
 
@@ -27,22 +27,17 @@ pub mod azure;
 pub mod client;
 mod config;
 mod connection;
-mod deliver;
-mod devicebound;
 mod error;
 mod filter;
 mod handshake;
-mod method;
 pub mod metrics;
 mod preface;
-mod publish;
 mod server;
 mod slot;
 mod subscribe;
 mod subscriptions;
 mod topic;
 mod transport;
-mod twin;
 mod username;
 mod watch;
 

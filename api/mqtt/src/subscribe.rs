@@ -7,9 +7,8 @@ use ntex_mqtt::v3::control::{Subscribe, Unsubscribe};
 use ntex_mqtt::v3::{self, ProtocolMessage, ProtocolMessageAck};
 use roost_model::Channel;
 
-use crate::connection::Connection;
+use crate::connection::{Connection, feature};
 use crate::error::{Ending, PacketError};
-use crate::filter;
 
 /// Topic filters that one packet may name. Ours.
 const MAX_FILTERS: usize = 100;
@@ -44,7 +43,7 @@ async fn subscribe(
     let mut refused = Vec::new();
     for mut subscription in &mut packet {
         let filter = subscription.topic();
-        let channels = filter::channels(filter, connection.identity());
+        let channels = feature::channels(filter, connection.identity());
         if channels.is_empty() {
             refused.push(filter.chars().take(200).collect::<String>());
             subscription.fail();
@@ -96,7 +95,7 @@ async fn unsubscribe(
     let mut touched = Vec::new();
     for filter in packet.iter() {
         connection.subscriptions.remove(filter);
-        touched.extend(filter::channels(filter, connection.identity()));
+        touched.extend(feature::channels(filter, connection.identity()));
     }
     change(connection, &touched).await?;
     Ok(packet.ack())

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::task::Context;
 
 use crate::connection::Connection;
-use crate::deliver::deliver;
+use crate::connection::feature::deliver;
 use crate::error::Ending;
 
 /// Waits for what the hub has for a device, or for the hub to cut its session, inside the task of the

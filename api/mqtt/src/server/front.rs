@@ -21,11 +21,11 @@ use roost_model::CertificateChain;
 use rustls::PeerIncompatible;
 
 use super::length_guard::LengthGuard;
+use crate::connection::feature::devicebound::TakeAcknowledgements;
+use crate::connection::feature::publish;
 use crate::connection::{Connection, Worker, control};
-use crate::devicebound::TakeAcknowledgements;
 use crate::handshake::handshake;
 use crate::preface::{PrefaceCodec, arrival};
-use crate::publish::publish;
 use crate::slot::{Certificates, Slot};
 use crate::subscribe::protocol;
 

@@ -53,7 +53,7 @@ where
             let connection = context.st();
             connection.touch();
             // An unknown one is late: the message was acknowledged before, or is to come again.
-            if let Some(lock) = connection.messages.acknowledge(packet_id) {
+            if let Some(lock) = connection.features.messages.acknowledge(packet_id) {
                 connection.session.settle(lock, Settlement::Complete);
             }
             return Ok(None);

@@ -1,6 +1,7 @@
 //! Cloud-to-device messages: a PUBLISH to the device, whose PUBACK completes the message.
 
 mod acknowledge;
+mod open_messages;
 mod topic;
 
 use std::rc::Rc;
@@ -12,12 +13,22 @@ use roost_edge::ReceivedMessage;
 use roost_model::{Channel, Settlement};
 
 use crate::connection::Connection;
+use crate::filter::Level::{Any, AnyCase};
+use crate::filter::{OutboundTopic, Root};
 pub(crate) use acknowledge::TakeAcknowledgements;
+pub(super) use open_messages::OpenMessages;
+
+/// `devices/{device}[/modules/{module}]/messages/devicebound/{bag}`
+pub(super) const MESSAGES: OutboundTopic = OutboundTopic {
+    channel: Channel::DeviceBound,
+    root: Root::Identity,
+    levels: &[AnyCase("messages"), AnyCase("devicebound"), Any],
+};
 
 /// Sends a message to the client, if it has subscribed and has not got it already. Resolves when the
 /// packet is in the socket's buffer.
-pub(crate) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessage) {
-    if connection.messages.knows(message.lock) {
+pub(super) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessage) {
+    if connection.features.messages.knows(message.lock) {
         return;
     }
     let (id, lock) = (connection.identity(), message.lock);
@@ -37,7 +48,7 @@ pub(crate) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessag
         let packet = connection.sink.publish(topic);
         if packet.send_at_most_once(body).await.is_ok() {
             // Nobody will say more about it.
-            connection.messages.note_done(lock);
+            connection.features.messages.note_done(lock);
             connection.session.settle(lock, Settlement::Complete);
             connection.worker.metrics.delivered(false);
         }
@@ -57,7 +68,7 @@ async fn acknowledged(connection: &Rc<Connection>, topic: ByteString, message: &
         retain: false,
         qos: QoS::AtLeastOnce,
         topic,
-        packet_id: Some(connection.messages.add(message.lock)),
+        packet_id: Some(connection.features.messages.add(message.lock)),
         payload_size: u32::try_from(body.len()).unwrap_or(u32::MAX),
     };
     match connection.send(packet, body) {

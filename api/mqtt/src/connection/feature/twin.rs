@@ -4,15 +4,97 @@
 use std::fmt::Write as _;
 
 use ntex::util::{ByteString, Bytes};
+use ntex_mqtt::v3;
 use roost_edge::Refusal;
 use roost_model::{Channel, ErrorCode, Patch, Timestamp};
 use serde_json::json;
+use tokio::task::unconstrained;
 use uuid::Uuid;
 
 use crate::connection::Connection;
+use crate::error::PacketError;
+use crate::filter::Level::{Any, Exact};
+use crate::filter::{OutboundTopic, Root};
+use crate::topic::request_id;
+
+/// `$iothub/twin/res/{status}/?$rid={rid}`
+pub(super) const RESPONSES: OutboundTopic = OutboundTopic {
+    channel: Channel::TwinResponses,
+    root: Root::Service,
+    levels: &[Exact("twin"), Exact("res"), Any, Any],
+};
+
+/// `$iothub/twin/PATCH/properties/desired/?$version={n}`
+pub(super) const DESIRED: OutboundTopic = OutboundTopic {
+    channel: Channel::DesiredProperties,
+    root: Root::Service,
+    levels: &[
+        Exact("twin"),
+        Exact("PATCH"),
+        Exact("properties"),
+        Exact("desired"),
+        Any,
+    ],
+};
+
+/// A device's request, as its topic states it.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum TwinRequest {
+    /// `$iothub/twin/GET/?$rid={rid}`
+    Get { rid: String },
+    /// `$iothub/twin/PATCH/properties/reported/?$rid={rid}[&$version={n}]`
+    Report {
+        rid: String,
+        version: Option<String>,
+    },
+}
+
+pub(super) fn parse_topic(topic: &str) -> Option<TwinRequest> {
+    let rest = topic.strip_prefix("$iothub/twin/")?;
+    if let Some(query) = rest.strip_prefix("GET/") {
+        let rid = request_id(query)?.to_owned();
+        return Some(TwinRequest::Get { rid });
+    }
+    let query = rest.strip_prefix("PATCH/properties/reported/")?;
+    let version = query
+        .split('&')
+        .find_map(|pair| pair.strip_prefix("$version="));
+    Some(TwinRequest::Report {
+        rid: request_id(query)?.to_owned(),
+        version: version.map(str::to_owned),
+    })
+}
+
+/// Serves a request and sends its response. Reports reach the hub in the order of their arrival.
+pub(super) async fn on_request(
+    connection: &Connection,
+    packet: v3::Publish,
+    request: TwinRequest,
+) -> Result<(), PacketError> {
+    match &request {
+        TwinRequest::Get { rid } => {
+            packet.read_all().await?;
+            get(connection, rid).await;
+        }
+        TwinRequest::Report { rid, version } => {
+            let reporting = {
+                let _turn = unconstrained(connection.order.lock()).await;
+                let payload = connection.read_payload(packet).await?;
+                let parsed = parse_report(connection, version.as_deref(), payload).await;
+                parsed.map(|(patch, expected)| connection.session.report_patch(patch, expected))
+            };
+            let reported = match reporting {
+                Ok(reporting) => reporting.await,
+                Err(refusal) => Err(refusal),
+            };
+            respond_to_report(connection, rid, reported).await;
+        }
+    }
+    Ok(())
+}
 
 /// Answers a request for the twin.
-pub(crate) async fn get(connection: &Connection, rid: &str) {
+async fn get(connection: &Connection, rid: &str) {
     let answer = match connection.session.twin().await {
         Ok(twin) => TwinResponse::new(200, rid, None, twin),
         Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
@@ -21,7 +103,7 @@ pub(crate) async fn get(connection: &Connection, rid: &str) {
 }
 
 /// Parses a report, and the text of the `$version` that the device expects.
-pub(crate) async fn parse_report(
+async fn parse_report(
     connection: &Connection,
     version: Option<&str>,
     payload: bytes::Bytes,
@@ -33,11 +115,7 @@ pub(crate) async fn parse_report(
 }
 
 /// Answers a report.
-pub(crate) async fn respond_to_report(
-    connection: &Connection,
-    rid: &str,
-    reported: Result<u64, Refusal>,
-) {
+async fn respond_to_report(connection: &Connection, rid: &str, reported: Result<u64, Refusal>) {
     let answer = match reported {
         Ok(version) => TwinResponse::new(204, rid, Some(version), Vec::new()),
         Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
@@ -46,7 +124,7 @@ pub(crate) async fn respond_to_report(
 }
 
 /// Tells the device of its desired properties.
-pub(crate) async fn notify(connection: &Connection, version: u64, patch: &[u8]) {
+pub(super) async fn notify(connection: &Connection, version: u64, patch: &[u8]) {
     let topic = format!("$iothub/twin/PATCH/properties/desired/?$version={version}");
     let packet = connection.sink.publish(ByteString::from(topic));
     // fails only if the connection is gone

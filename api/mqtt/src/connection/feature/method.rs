@@ -1,11 +1,26 @@
-//! Direct methods: `$iothub/methods/POST/{name}/?$rid={rid}` to the device and
-//! `$iothub/methods/res/{status}/?$rid={rid}` back.
+//! Direct methods: a request to the device, and its answer with the same request id.
+
+mod open_methods;
 
 use ntex::util::{ByteString, Bytes};
+use ntex_mqtt::v3;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use roost_edge::{MethodReply, MethodRequest};
+use roost_edge::MethodRequest;
+use roost_model::Channel;
 
 use crate::connection::Connection;
+use crate::error::PacketError;
+use crate::filter::Level::{Any, Exact};
+use crate::filter::{OutboundTopic, Root};
+use crate::topic::request_id;
+pub(super) use open_methods::OpenMethods;
+
+/// `$iothub/methods/POST/{name}/?$rid={rid}`
+pub(super) const REQUESTS: OutboundTopic = OutboundTopic {
+    channel: Channel::Methods,
+    root: Root::Service,
+    levels: &[Exact("methods"), Exact("POST"), Any, Any],
+};
 
 /// Characters that a topic level cannot hold, or that a client would misread. No others are escaped: the SDKs for C,
 /// C#, Java and Node take the name as it stands there, and only the one for Python decodes it. A command of a
@@ -19,13 +34,21 @@ const NOT_IN_A_NAME: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'\\');
 
+/// `$iothub/methods/res/{status}/?$rid={rid}`
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct AnswerTopic<'a> {
+    pub(super) status: i32,
+    pub(super) rid: &'a str,
+}
+
 /// Asks the client. The leader knows that it has subscribed, maybe before SUBACK is on its way, which
 /// MQTT allows (3.8.4).
-pub(crate) async fn invoke(connection: &Connection, request: MethodRequest) {
-    let rid = connection.methods.add(request.reply);
+pub(super) async fn invoke(connection: &Connection, request: MethodRequest) {
+    let rid = connection.features.methods.add(request.reply);
     let topic = topic(&request.name, rid);
     let packet = connection.sink.publish(ByteString::from(topic));
-    let payload = match request.payload.is_empty() && connection.needs_json {
+    // the SDK for Node answers 400 to an empty body: it parses any as JSON
+    let payload = match request.payload.is_empty() && connection.is_node_sdk {
         true => Bytes::from_static(b"null"),
         false => Bytes::copy_from_slice(&request.payload),
     };
@@ -39,27 +62,37 @@ fn topic(name: &str, rid: u64) -> String {
     format!("$iothub/methods/POST/{name}/?$rid={rid:x}")
 }
 
+pub(super) fn parse_topic(topic: &str) -> Option<AnswerTopic<'_>> {
+    let rest = topic.strip_prefix("$iothub/methods/res/")?;
+    let (status, query) = rest.split_once('/')?;
+    Some(AnswerTopic {
+        status: status.parse().ok()?,
+        rid: request_id(query)?,
+    })
+}
+
 /// Hands a client's answer to the caller.
-pub(crate) fn on_response(
+pub(super) async fn on_answer(
     connection: &Connection,
-    reply: Option<MethodReply>,
-    status: i32,
-    payload: &[u8],
-) {
+    packet: &v3::Publish,
+    topic: AnswerTopic<'_>,
+) -> Result<(), PacketError> {
+    let reply = connection.features.methods.take(topic.rid);
+    let payload = packet.read_all().await?;
     match reply {
-        Some(reply) => reply.send(status, payload.to_vec()),
+        Some(reply) => reply.send(topic.status, payload.to_vec()),
         None => {
             let (peer, id) = (&connection.peer, connection.identity());
             let hub = connection.session.hub_label();
             tracing::debug!(hub, %peer, %id, "an answer to a method that nobody waits for");
         }
     }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connection::open_methods::OpenMethods;
 
     #[test]
     fn the_topic_has_five_segments_whatever_the_name() {

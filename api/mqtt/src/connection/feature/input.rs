@@ -1,0 +1,13 @@
+//! Inputs of modules. A module may subscribe to them; the hub routes nothing there.
+
+use roost_model::Channel;
+
+use crate::filter::Level::{Any, Exact};
+use crate::filter::{OutboundTopic, Root};
+
+/// `devices/{device}/modules/{module}/inputs/{input}/{bag}`
+pub(super) const MESSAGES: OutboundTopic = OutboundTopic {
+    channel: Channel::Inputs,
+    root: Root::Module,
+    levels: &[Exact("inputs"), Any, Any],
+};

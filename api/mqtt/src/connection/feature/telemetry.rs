@@ -1,0 +1,65 @@
+//! Telemetry: `devices/{device}[/modules/{module}]/messages/events/{bag}` from the device.
+
+use ntex_mqtt::{QoS, v3};
+use roost_edge::Receipt;
+use roost_model::Identity;
+use tokio::task::{unconstrained, yield_now};
+
+use crate::connection::Connection;
+use crate::error::PacketError;
+use crate::topic::after_identity;
+use crate::topic::bag::Bag;
+
+/// Application property of a message with the RETAIN flag: the hub retains nothing.
+pub(crate) const RETAINED: (&str, &str) = ("mqtt-retain", "true");
+
+/// The text of the property bag; none unless the topic is for telemetry of this very identity.
+pub(crate) fn parse_topic<'a>(topic: &'a str, identity: &Identity) -> Option<&'a str> {
+    match after_identity(topic, identity)?.strip_prefix("/messages/events")? {
+        "" => Some(""),
+        rest => rest.strip_prefix('/'),
+    }
+}
+
+/// The properties of a message or will with this property bag and RETAIN flag.
+pub(crate) fn properties(bag: &str, retain: bool) -> Bag {
+    let mut bag = Bag::parse(bag);
+    if retain {
+        bag.add(RETAINED);
+    }
+    bag
+}
+
+/// Resolves when a QoS 1 message is durable, and a QoS 0 message is in the hub's queue: nobody waits for
+/// more, and a burst of them does not fill the window.
+pub(super) async fn on_message(
+    connection: &Connection,
+    packet: v3::Publish,
+    bag: Bag,
+) -> Result<(), PacketError> {
+    let acknowledged = packet.qos() != QoS::AtMostOnce;
+    let size = packet.payload_size();
+
+    // unconstrained: the framework handles everything in its read buffer at once, and tokio's budget of
+    // 128 operations would make messages wait that the hub has room for
+    let receipt = unconstrained(enqueue(connection, packet, bag)).await?;
+    if acknowledged {
+        receipt.await?;
+        // the hub completes messages in batches; letting the rest of the batch run first puts their
+        // acknowledgements into one write
+        yield_now().await;
+    }
+    connection.worker.metrics.accepted(acknowledged, size);
+    Ok(())
+}
+
+/// Puts a message into the hub's queue, behind those that came before it.
+async fn enqueue(
+    connection: &Connection,
+    packet: v3::Publish,
+    bag: Bag,
+) -> Result<Receipt, PacketError> {
+    let _turn = connection.order.lock().await;
+    let body = connection.read_payload(packet).await?;
+    Ok(connection.session.send(bag.into_event(body)).await?)
+}
