@@ -12,8 +12,8 @@ use crate::observe::RouteLabel;
 use crate::params::Params;
 use crate::query::Query;
 use crate::respond::Answer;
+use crate::route::{Access, Route};
 use crate::router::{self, Match};
-use crate::routes::{Access, Route};
 use crate::state::Shared;
 use crate::{certificate, headers};
 

@@ -1,4 +1,5 @@
-//! The JSON documents of the routes, one per file.
+//! The JSON documents of the routes, one per file. Those of a single resource may be children of its module in
+//! [`route`](crate::route) instead.
 //!
 //! Requests are read by [`json`](crate::json), which refuses members that are not known. Read-only members that SDKs
 //! send back are ignored, and listed in `extra_members`. Values that are used are checked strictly.
@@ -29,8 +30,6 @@ mod import_report;
 mod import_request;
 mod import_twin;
 mod join_request;
-mod method_answer;
-mod method_request;
 mod module;
 mod module_request;
 mod new_hub;
@@ -73,8 +72,6 @@ pub(crate) use import_report::ImportReport;
 pub(crate) use import_request::ImportRequest;
 pub(crate) use import_twin::ImportProperties;
 pub(crate) use join_request::JoinRequest;
-pub(crate) use method_answer::MethodAnswerDocument;
-pub(crate) use method_request::MethodRequest;
 pub(crate) use module::ModuleDocument;
 pub(crate) use module_request::ModuleRequest;
 pub(crate) use new_hub::{CreatedHubDocument, NewHubRequest};

@@ -38,7 +38,6 @@ mod respond;
 mod rights;
 mod route;
 mod router;
-mod routes;
 mod server;
 mod sse;
 mod state;

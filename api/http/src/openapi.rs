@@ -5,8 +5,7 @@ use utoipa::openapi::RefOr;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
 use utoipa::{Modify, OpenApi};
 
-use crate::route;
-use crate::routes::{Access, ROUTES};
+use crate::route::{Access, Operations, ROUTES};
 
 /// The OpenAPI document of the HTTPS listener, as JSON with line breaks; the same text for the same
 /// program.
@@ -38,44 +37,18 @@ pub fn openapi() -> String {
         (name = "admin", description = "Roost's own: a hub: every permission, as the policy \
             iothubowner has; the cluster: the cluster key"),
     ),
-    modifiers(&Security, &Permissions, &Descriptions),
-    paths(
-        route::device::list, route::device::get, route::device::put, route::device::delete,
-        route::module::list, route::module::get, route::module::put, route::module::delete,
-        route::bulk::post, route::keys::regenerate,
-        route::connection::device, route::connection::module,
-        route::transfer::export, route::transfer::import,
-        route::backup::hub, route::backup::rows, route::backup::events,
-        route::method::invoke_device, route::method::invoke_module,
-        route::twin::get_device, route::twin::patch_device, route::twin::put_device,
-        route::twin::get_module, route::twin::patch_module, route::twin::put_module,
-        route::statistics::devices, route::statistics::service,
-        route::twin_query::post,
-        route::telemetry::post_device, route::telemetry::post_module,
-        route::devicebound::post, route::devicebound::get, route::devicebound::delete,
-        route::devicebound::abandon,
-        route::device_queue::purge, route::device_queue::list, route::device_queue::dead_letters,
-        route::device_queue::delete_all, route::device_queue::delete,
-        route::device_queue::resubmit,
-        route::feedback::get, route::feedback::delete, route::feedback::abandon,
-        route::event_stream::get, route::event_page::get,
-        route::consumer_group::get, route::consumer_group::put, route::consumer_group::delete,
-        route::checkpoint::get, route::checkpoint::put,
-        route::cluster::status, route::cluster::compare, route::cluster::join,
-        route::cluster::remove, route::cluster::upgrade, route::cluster::replace_key,
-        route::hubs::list, route::hubs::create, route::hubs::delete,
-        route::hub_certificate::get, route::hub_certificate::put, route::hub_certificate::delete,
-        route::hub::get, route::hub::patch,
-        route::policy::list, route::policy::get, route::policy::put, route::policy::delete,
-        route::policy::regenerate,
-        route::authority::list, route::authority::get, route::authority::put,
-        route::authority::delete, route::authority::new_code, route::authority::verify,
-        route::authority::put_crl,
-        route::web_socket::open,
-        route::web_socket::open_for_readers,
-    ),
+    modifiers(&Paths, &Security, &Permissions, &Descriptions),
 )]
 struct Document;
+
+/// Adds the operations of the route table, which the later modifiers complete.
+struct Paths;
+
+impl Modify for Paths {
+    fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
+        document.merge(Operations::openapi());
+    }
+}
 
 struct Security;
 
@@ -114,7 +87,7 @@ struct Permissions;
 
 impl Modify for Permissions {
     fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
-        for route in &ROUTES {
+        for route in ROUTES {
             let Some(item) = document.paths.paths.get_mut(route.template) else {
                 continue;
             };

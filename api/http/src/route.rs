@@ -1,28 +1,243 @@
-//! The handlers, one resource per file, with their part of the OpenAPI document.
+//! Every route of the hub with what its caller must be allowed to do, and the parameters that its query
+//! has. The router, the guard and the OpenAPI document read this table and nothing else, so a route can
+//! be neither reached nor documented without its line here.
+//!
+//! The handlers are one resource per file, with their part of the OpenAPI document.
 
-pub(crate) mod authority;
-pub(crate) mod backup;
-pub(crate) mod bulk;
-pub(crate) mod checkpoint;
-pub(crate) mod cluster;
-pub(crate) mod connection;
-pub(crate) mod consumer_group;
-pub(crate) mod device;
-pub(crate) mod device_queue;
-pub(crate) mod devicebound;
-pub(crate) mod event_page;
-pub(crate) mod event_stream;
-pub(crate) mod feedback;
-pub(crate) mod hub;
-pub(crate) mod hub_certificate;
-pub(crate) mod hubs;
-pub(crate) mod keys;
+mod authority;
+mod backup;
+mod bulk;
+mod checkpoint;
+mod cluster;
+mod connection;
+mod consumer_group;
+mod device;
+mod device_queue;
+mod devicebound;
+mod event_page;
+mod event_stream;
+mod feedback;
+mod hub;
+mod hub_certificate;
+mod hubs;
+mod keys;
 pub(crate) mod method;
-pub(crate) mod module;
-pub(crate) mod policy;
-pub(crate) mod statistics;
-pub(crate) mod telemetry;
-pub(crate) mod transfer;
-pub(crate) mod twin;
-pub(crate) mod twin_query;
-pub(crate) mod web_socket;
+mod module;
+mod policy;
+mod statistics;
+mod telemetry;
+mod transfer;
+mod twin;
+mod twin_query;
+mod web_socket;
+
+use actix_web::http::Method;
+use futures::future::LocalBoxFuture;
+use roost_model::Permissions;
+
+use crate::call::Call;
+use crate::respond::Answer;
+
+/// One line of the table.
+pub(crate) struct Route {
+    pub(crate) method: Method,
+    pub(crate) template: &'static str,
+    pub(crate) access: Access,
+    /// The parameters that its query has, besides `api-version`.
+    pub(crate) query: &'static [&'static str],
+    pub(crate) handler: fn(Call) -> LocalBoxFuture<'static, Answer>,
+}
+
+/// Routes of Roost among those of IoT Hub.
+const OWN: [(&str, &str); 6] = [
+    ("POST", "/devices/{id}/messages/devicebound"),
+    ("GET", "/devices/{id}/messages/queue"),
+    ("GET", "/devices/{id}/messages/deadletters"),
+    ("DELETE", "/devices/{id}/messages/deadletters"),
+    ("DELETE", "/devices/{id}/messages/deadletters/{sequence}"),
+    (
+        "POST",
+        "/devices/{id}/messages/deadletters/{sequence}/resubmit",
+    ),
+];
+
+impl Route {
+    /// Whether IoT Hub does not have it.
+    pub(crate) fn is_own(&self) -> bool {
+        let template = self.template;
+        template.starts_with("/messages/events")
+            || template.starts_with("/admin/")
+            || template.ends_with("/connection")
+            || OWN.contains(&(self.method.as_str(), template))
+    }
+}
+
+impl std::fmt::Debug for Route {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {} ({:?})", self.method, self.template, self.access)
+    }
+}
+
+/// The right that a route requires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// A shared access policy with RegistryRead.
+    RegistryRead,
+    /// A shared access policy with RegistryWrite.
+    RegistryWrite,
+    /// A shared access policy with RegistryRead, or the IoT Edge device whose modules they are.
+    ModulesRead,
+    /// A shared access policy with RegistryWrite, or the IoT Edge device whose modules they are.
+    ModulesWrite,
+    /// A shared access policy with ServiceConnect.
+    ServiceConnect,
+    /// A shared access policy with every permission, as `iothubowner` has.
+    Owner,
+    /// The cluster key; until there is one, the owner of the only hub.
+    Operator,
+    /// The device itself; the edge checks the credential where the identity lives.
+    Device,
+    /// Anyone: the protocol inside the WebSocket carries the credential.
+    Tunnel,
+}
+
+impl Access {
+    /// The permissions that the guard asks for, `None` when the credential is checked further in.
+    pub(crate) fn permissions(self) -> Option<Permissions> {
+        match self {
+            Access::RegistryRead | Access::ModulesRead => Some(Permissions::REGISTRY_READ),
+            Access::RegistryWrite | Access::ModulesWrite => Some(Permissions::REGISTRY_WRITE),
+            Access::ServiceConnect => Some(Permissions::SERVICE_CONNECT),
+            Access::Owner | Access::Operator => Some(
+                Permissions::REGISTRY_READ
+                    .union(Permissions::REGISTRY_WRITE)
+                    .union(Permissions::SERVICE_CONNECT)
+                    .union(Permissions::DEVICE_CONNECT),
+            ),
+            Access::Device | Access::Tunnel => None,
+        }
+    }
+
+    /// Whether an IoT Edge device may call with its own credential, for its own modules.
+    pub(crate) fn is_for_edge_devices(self) -> bool {
+        matches!(self, Access::ModulesRead | Access::ModulesWrite)
+    }
+}
+
+macro_rules! routes {
+    ($($method:ident $template:literal $access:ident => $resource:ident::$handler:ident
+        $([$($query:literal)*])?,)*) => {
+        pub(crate) static ROUTES: &[Route] = &[$(Route {
+            method: Method::$method,
+            template: $template,
+            access: Access::$access,
+            query: &[$($($query),*)?],
+            handler: |call| Box::pin($resource::$handler(call)),
+        },)*];
+
+        /// The OpenAPI operations of the handlers, with the schemas that they name.
+        #[derive(utoipa::OpenApi)]
+        #[openapi(paths($($resource::$handler),*))]
+        pub(crate) struct Operations;
+    };
+}
+
+routes! {
+    GET    "/devices"                                  RegistryRead   => device::list
+        ["top"],
+    POST   "/devices"                                  RegistryWrite  => bulk::post,
+    GET    "/devices/{id}"                             RegistryRead   => device::get,
+    PUT    "/devices/{id}"                             RegistryWrite  => device::put,
+    DELETE "/devices/{id}"                             RegistryWrite  => device::delete,
+    GET    "/devices/{id}/modules"                     ModulesRead    => module::list,
+    GET    "/devices/{id}/modules/{mid}"               ModulesRead    => module::get,
+    PUT    "/devices/{id}/modules/{mid}"               ModulesWrite   => module::put,
+    DELETE "/devices/{id}/modules/{mid}"               ModulesWrite   => module::delete,
+    GET    "/twins/{id}"                               ServiceConnect => twin::get_device,
+    PATCH  "/twins/{id}"                               ServiceConnect => twin::patch_device,
+    PUT    "/twins/{id}"                               ServiceConnect => twin::put_device,
+    GET    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::get_module,
+    PATCH  "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::patch_module,
+    PUT    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::put_module,
+    POST   "/twins/{id}/methods"                       ServiceConnect => method::invoke_device,
+    POST   "/twins/{id}/modules/{mid}/methods"         ServiceConnect => method::invoke_module,
+    GET    "/devices/{id}/connection"                  RegistryRead   => connection::device,
+    GET    "/devices/{id}/modules/{mid}/connection"    RegistryRead   => connection::module,
+    POST   "/devices/keys/regenerate"                  RegistryWrite  => keys::regenerate,
+    GET    "/statistics/devices"                       RegistryRead   => statistics::devices,
+    GET    "/statistics/service"                       RegistryRead   => statistics::service,
+    POST   "/devices/query"                            ServiceConnect => twin_query::post,
+    POST   "/devices/{id}/messages/events"             Device         => telemetry::post_device,
+    POST   "/devices/{id}/modules/{mid}/messages/events" Device       => telemetry::post_module,
+    GET    "/devices/{id}/messages/devicebound"        Device         => devicebound::get
+        ["iothub-messagelocktimeout"],
+    DELETE "/devices/{id}/messages/devicebound/{lock}" Device         => devicebound::delete
+        ["reject"],
+    POST   "/devices/{id}/messages/devicebound/{lock}/abandon"
+                                                       Device         => devicebound::abandon,
+    POST   "/devices/{id}/messages/devicebound"        ServiceConnect => devicebound::post,
+    DELETE "/devices/{id}/commands"                    ServiceConnect => device_queue::purge,
+    GET    "/devices/{id}/messages/queue"              ServiceConnect => device_queue::list
+        ["after" "max"],
+    GET    "/devices/{id}/messages/deadletters"        ServiceConnect => device_queue::dead_letters
+        ["after" "max"],
+    DELETE "/devices/{id}/messages/deadletters"        ServiceConnect => device_queue::delete_all,
+    DELETE "/devices/{id}/messages/deadletters/{sequence}"
+                                                       ServiceConnect => device_queue::delete,
+    POST   "/devices/{id}/messages/deadletters/{sequence}/resubmit"
+                                                       ServiceConnect => device_queue::resubmit,
+    GET    "/messages/serviceBound/feedback"           ServiceConnect => feedback::get,
+    DELETE "/messages/serviceBound/feedback/{lock}"    ServiceConnect => feedback::delete,
+    POST   "/messages/serviceBound/feedback/{lock}/abandon"
+                                                       ServiceConnect => feedback::abandon,
+    GET    "/messages/events"                          ServiceConnect => event_stream::get,
+    GET    "/messages/events/partitions/{p}"           ServiceConnect => event_page::get
+        ["from" "value" "consumerGroup" "max" "wait"],
+    GET    "/messages/events/consumerGroups/{cg}"      ServiceConnect => consumer_group::get,
+    PUT    "/messages/events/consumerGroups/{cg}"      ServiceConnect => consumer_group::put,
+    DELETE "/messages/events/consumerGroups/{cg}"      ServiceConnect => consumer_group::delete,
+    GET    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
+                                                       ServiceConnect => checkpoint::get,
+    PUT    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
+                                                       ServiceConnect => checkpoint::put,
+    GET    "/admin/export"                             RegistryRead   => transfer::export
+        ["excludeKeys"],
+    POST   "/admin/import"                             RegistryWrite  => transfer::import
+        ["firstLine"],
+    GET    "/admin/backup/hub"                         Owner          => backup::hub,
+    GET    "/admin/backup/partitions/{p}/rows"         Owner          => backup::rows,
+    GET    "/admin/backup/partitions/{p}/events"       Owner          => backup::events
+        ["from" "to"],
+    GET    "/admin/cluster"                            Operator       => cluster::status
+        ["hub"],
+    GET    "/admin/cluster/partitions/{p}/checksums"   Operator       => cluster::compare
+        ["hub"],
+    POST   "/admin/cluster/nodes"                      Operator       => cluster::join,
+    DELETE "/admin/cluster/nodes/{id}"                 Operator       => cluster::remove,
+    POST   "/admin/cluster/upgrade"                    Operator       => cluster::upgrade,
+    POST   "/admin/cluster/key"                        Operator       => cluster::replace_key,
+    GET    "/admin/hubs"                               Operator       => hubs::list,
+    POST   "/admin/hubs"                               Operator       => hubs::create,
+    DELETE "/admin/hubs/{name}"                        Operator       => hubs::delete,
+    GET    "/admin/hub"                                Owner          => hub::get,
+    PATCH  "/admin/hub"                                Owner          => hub::patch,
+    GET    "/admin/hub/certificate"                    Owner          => hub_certificate::get,
+    PUT    "/admin/hub/certificate"                    Owner          => hub_certificate::put,
+    DELETE "/admin/hub/certificate"                    Owner          => hub_certificate::delete,
+    GET    "/admin/policies"                           Owner          => policy::list,
+    GET    "/admin/policies/{name}"                    Owner          => policy::get,
+    PUT    "/admin/policies/{name}"                    Owner          => policy::put,
+    DELETE "/admin/policies/{name}"                    Owner          => policy::delete,
+    POST   "/admin/policies/{name}/keys/{key}/regenerate"
+                                                       Owner          => policy::regenerate,
+    GET    "/admin/certificates"                       Owner          => authority::list,
+    GET    "/admin/certificates/{name}"                Owner          => authority::get,
+    PUT    "/admin/certificates/{name}"                Owner          => authority::put,
+    DELETE "/admin/certificates/{name}"                Owner          => authority::delete,
+    POST   "/admin/certificates/{name}/verification-code"
+                                                       Owner          => authority::new_code,
+    POST   "/admin/certificates/{name}/verify"         Owner          => authority::verify,
+    PUT    "/admin/certificates/{name}/crl"            Owner          => authority::put_crl,
+    GET    "/$iothub/websocket"                        Tunnel         => web_socket::open,
+    GET    "/$servicebus/websocket"                    Tunnel         => web_socket::open_for_readers,
+}

@@ -12,7 +12,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::error::{ApiError, Code};
 use crate::params::Params;
-use crate::routes::{ROUTES, Route};
+use crate::route::{ROUTES, Route};
 
 /// A route and the values of the parameters in its path.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Match {
 pub(crate) fn find(method: &Method, path: &str) -> Result<Match, ApiError> {
     let segments = split(path)?;
     let mut allowed = Vec::new();
-    for route in &ROUTES {
+    for route in ROUTES {
         if let Some(params) = match_template(route.template, &segments) {
             if route.method == *method {
                 return Ok(Match { route, params });

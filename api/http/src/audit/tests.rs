@@ -5,12 +5,12 @@ use actix_web::test::TestRequest;
 use super::{Record, audited_action};
 use crate::error::ApiError;
 use crate::respond;
+use crate::route::{Access, ROUTES};
 use crate::router;
-use crate::routes::{Access, ROUTES};
 
 #[test]
 fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_backups() {
-    for route in &ROUTES {
+    for route in ROUTES {
         let told = audited_action(&route.method, route.template, false);
         let is_change = match route.access {
             _ if route.method == Method::GET => route.template.starts_with("/admin/backup/"),

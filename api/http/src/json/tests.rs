@@ -4,9 +4,10 @@ use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::dto::{
-    CheckpointRequest, DeviceRequest, ImportRequest, JoinRequest, MethodRequest, ModuleRequest,
-    PolicyRequest, QueryRequest, RegenerateKeysRequest, TwinRequest, extra_members,
+    CheckpointRequest, DeviceRequest, ImportRequest, JoinRequest, ModuleRequest, PolicyRequest,
+    QueryRequest, RegenerateKeysRequest, TwinRequest, extra_members,
 };
+use crate::route::method::MethodRequest;
 
 fn refusal<T: DeserializeOwned>(json: &str) -> String {
     let refused = read::<T>("the body", json).map(drop).unwrap_err();

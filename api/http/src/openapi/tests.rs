@@ -5,7 +5,7 @@ use roost_model::Permissions;
 use serde_json::Value;
 
 use super::openapi;
-use crate::routes::{Access, ROUTES};
+use crate::route::{Access, ROUTES};
 
 const UPDATE: &str = "ROOST_UPDATE=1 cargo test -p roost-http openapi";
 
@@ -37,7 +37,7 @@ fn the_document_has_exactly_the_routes_of_the_table() {
 #[test]
 fn the_tags_tell_who_may_call() {
     let document = document();
-    for route in &ROUTES {
+    for route in ROUTES {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let tag = match route.access {
             Access::ServiceConnect if !route.template.starts_with("/messages/events") => "service",
@@ -99,7 +99,7 @@ fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
 #[test]
 fn the_page_names_for_every_route_the_parameters_that_its_query_may_have() {
     let document = document();
-    for route in &ROUTES {
+    for route in ROUTES {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let parameters = operation["parameters"].as_array().into_iter().flatten();
         let in_query = parameters.filter(|parameter| parameter["in"] == "query");
@@ -113,7 +113,7 @@ fn the_page_names_for_every_route_the_parameters_that_its_query_may_have() {
 #[test]
 fn routes_that_are_not_of_the_service_say_so() {
     let document = document();
-    for route in &ROUTES {
+    for route in ROUTES {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let said = operation["summary"]
             .as_str()

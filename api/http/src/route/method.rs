@@ -1,11 +1,16 @@
 //! `/twins/{id}/methods`: invokes direct methods.
 
+mod answer;
+mod request;
+
 use roost_model::Identity;
 
 use crate::call::Call;
-use crate::dto::{ErrorBody, MethodAnswerDocument, MethodRequest};
+use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
+use answer::MethodAnswerDocument;
+pub(crate) use request::MethodRequest;
 
 /// Has a device do something and waits for its answer.
 #[utoipa::path(post, path = "/twins/{id}/methods", tag = "service",

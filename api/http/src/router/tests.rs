@@ -3,7 +3,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proptest::prelude::*;
 
 use super::{find, resource};
-use crate::routes::ROUTES;
+use crate::route::ROUTES;
 
 fn template_of(method: &Method, path: &str) -> &'static str {
     find(method, path).unwrap().route.template
