@@ -16,7 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost sas                                    for the service side, in the policy's name
   roost sas --device thermostat-1 --ttl 1day   for a device, in the policy's name
-  roost sas --connection-string \"$DEVICE\"      for a device, with its own key
+  roost sas --connection-string @device.key    for a device, with its own key from a file
 
   curl --cacert roost-data/ca.pem -H \"Authorization: $(roost sas)\" https://127.0.0.1/devices";
 

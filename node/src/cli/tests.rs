@@ -22,7 +22,7 @@ fn every_command_says_what_it_is_for_and_most_show_examples() {
 }
 
 #[test]
-fn the_examples_in_the_help_can_be_typed() {
+fn the_examples_in_the_help_can_be_typed_and_take_secrets_from_files() {
     let examples = |text: String| {
         text.lines()
             .map(str::trim)
@@ -40,6 +40,11 @@ fn the_examples_in_the_help_can_be_typed() {
     assert!(lines.len() > 25, "{lines:?}");
     for line in lines {
         let words = words(&line);
+        for pair in words.windows(2) {
+            let takes_secret =
+                ["--connection-string", "--primary-key", "--secondary-key"].contains(&&*pair[0]);
+            assert!(!(takes_secret && pair[1].contains(['$', '='])), "{line}");
+        }
         if let Err(error) = Cli::try_parse_from(words) {
             panic!("`{line}`: {error}");
         }

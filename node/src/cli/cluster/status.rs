@@ -205,13 +205,8 @@ impl StatusArgs {
         if let Some(id) = self.may_stop {
             return status.reason_to_keep(id);
         }
-        match status.problems().len() {
-            0 => None,
-            1 => Some("the cluster is not whole: see the line above".to_owned()),
-            several => Some(format!(
-                "the cluster is not whole: see the {several} lines above"
-            )),
-        }
+        let problems = status.problems().join("; ");
+        (!problems.is_empty()).then(|| format!("the cluster is not whole: {problems}"))
     }
 
     /// Asks until the answer is yes, or the time is over. A node that is being restarted does not answer meanwhile.
@@ -260,6 +255,7 @@ async fn fetch_status(
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
     use serde_json::json;
 
     use super::*;
@@ -307,6 +303,26 @@ mod tests {
             "{text}"
         );
     }
+
+    #[test]
+    fn the_error_names_the_problems() {
+        #[derive(Parser)]
+        struct Line {
+            #[command(flatten)]
+            status: StatusArgs,
+        }
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "metaLeader": 1, "nodes": [], "partitions": [],
+            "problems": ["node 3 is down", "no leader: partition 0"],
+        });
+        let status = serde_json::from_value(document).unwrap();
+        let command = Line::parse_from(["status", "--json"]).status;
+        assert_eq!(
+            command.objection(&status).unwrap(),
+            "the cluster is not whole: node 3 is down; no leader: partition 0"
+        );
+    }
+
     #[test]
     fn the_node_says_itself_what_is_wrong_and_who_may_be_stopped() {
         let node = |id, reachable, needed: Option<&str>, offset| {
