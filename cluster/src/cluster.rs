@@ -108,6 +108,7 @@ impl Cluster {
                 last_unit_at_start: OnceLock::new(),
                 leaving: Mutex::default(),
                 last_led: Mutex::default(),
+                server_certificates: Mutex::default(),
                 failed: watch::channel(None).0,
                 stop: CancellationToken::new(),
                 config,

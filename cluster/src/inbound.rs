@@ -11,7 +11,7 @@ use crate::rpc::{Acceptor, Refused, Responder, Stream};
 use crate::shared::{Cluster, Shared};
 use crate::{
     backup, bootstrap, clock_sync, comparing, confirm, failover, hosting, hub_admin, membership,
-    message_kinds, removal,
+    message_kinds, removal, server_certificates,
 };
 
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
@@ -34,6 +34,7 @@ impl Acceptor for Inbound {
             message_kinds::CLOCK if shared.config.newest_level > Level::FIRST => {
                 Ok(clock_sync::answer_clock(&shared.clock))
             }
+            message_kinds::SERVER_CERTIFICATES => Ok(server_certificates::answer_own(&shared)),
             message_kinds::SERVICE_CALL | message_kinds::CHECKSUM | message_kinds::HUB_ENVELOPE => {
                 return on_hub_call(&Cluster { shared }, from, kind, payload, reply);
             }

@@ -43,6 +43,7 @@ mod removal;
 mod replica_health;
 mod routing;
 pub mod rpc;
+mod server_certificates;
 mod service;
 mod shared;
 mod start;

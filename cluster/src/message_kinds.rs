@@ -32,6 +32,8 @@ pub(crate) const CLOCK: u8 = 14;
 pub(crate) const AWAIT_REVISION: u8 = 15;
 /// Call: a message of the layer above.
 pub(crate) const SERVICE_CALL: u8 = 16;
+/// Call: which certificates do the peer's listeners show to clients? Since level 3.
+pub(crate) const SERVER_CERTIFICATES: u8 = 18;
 
 /// Stream: append requests of a group and their answers, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use roost_engine::GroupId;
-use roost_model::{Incarnation, Level, NodeId, UnitId};
+use roost_model::{Incarnation, Level, NodeId, Timestamp, UnitId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -56,6 +56,8 @@ pub(crate) struct Shared {
     pub(crate) leaving: Mutex<BTreeMap<NodeId, Incarnation>>,
     /// When each group was last seen with a leader.
     pub(crate) last_led: Mutex<BTreeMap<GroupId, Instant>>,
+    /// The subject and the end of each certificate that this node shows to clients.
+    pub(crate) server_certificates: Mutex<Vec<(String, Timestamp)>>,
     pub(crate) failed: watch::Sender<Option<String>>,
     pub(crate) stop: CancellationToken,
 }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_cluster::{
-    BackupPart, BackupUnavailable, Clock as _, Cluster, Hub, JoinError, MetaRejection,
-    RemovalError, SystemClock, UpgradeError,
+    BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
+    UpgradeError,
 };
 use roost_http::{Admin, AdminError};
 use roost_model::{NodeId, PartitionId};
@@ -59,9 +59,9 @@ impl NodeAdmin {
     }
 
     async fn document(&self) -> Result<Value, AdminError> {
-        let hub = self.hub.clone();
-        let mut status = self.run(async move { hub.survey().await }).await?;
-        let expiring = self.certificates.expiring(SystemClock.now());
+        let (hub, certificates) = (self.hub.clone(), self.certificates.clone());
+        let surveys = async move { tokio::join!(hub.survey(), certificates.survey()) };
+        let (mut status, expiring) = self.run(surveys).await?;
         status
             .notes
             .extend(expiring.iter().map(ToString::to_string));

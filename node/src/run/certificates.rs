@@ -1,13 +1,13 @@
 //! Reloads the server certificate when its files change, and warns of certificates that run out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
 use roost_cluster::{Clock as _, Cluster, MetaState, SystemClock};
 use roost_edge::ServerTls;
-use roost_model::Timestamp;
 use roost_model::x509::{CertificateFacts, certificates_from};
+use roost_model::{NodeId, Timestamp};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -42,8 +42,11 @@ pub(super) struct Expiry {
 enum Holder {
     /// A node's, for links to other nodes.
     Node { id: u64, is_own: bool },
-    /// The node's server certificate, by its subject.
-    Server(String),
+    /// A server certificate, by its subject and the nodes that show it.
+    Server {
+        subject: String,
+        nodes: BTreeSet<NodeId>,
+    },
     /// A hub's own server certificate, by the hub's name.
     Hub(String),
     /// An authority of devices, by its name and, among several hubs, its hub's.
@@ -54,19 +57,26 @@ enum Holder {
 
 impl Certificates {
     pub(super) fn new(cluster: Cluster, server: ServerTls) -> Self {
+        cluster.publish_server_certificates(server.ends());
         Self { cluster, server }
     }
 
-    /// The certificates that have run out or will within 30 days, of all nodes as far as they are known here.
-    pub(super) fn expiring(&self, now: Timestamp) -> Vec<Expiry> {
+    /// The certificates that have run out or will within 30 days, at all nodes that answer.
+    pub(super) async fn survey(&self) -> Vec<Expiry> {
+        self.expiring(self.cluster.peer_server_certificates().await)
+    }
+
+    /// The same among the certificates that this node knows, and the server certificates of other nodes in `shown`.
+    fn expiring(&self, mut shown: BTreeMap<NodeId, Vec<(String, Timestamp)>>) -> Vec<Expiry> {
+        let now = SystemClock.now();
         let me = self.cluster.me();
         let nodes = self.cluster.certificates().into_iter();
         let nodes = nodes.map(|(node, end)| {
             let (id, is_own) = (node.get(), node == me);
             (Holder::Node { id, is_own }, end)
         });
-        let server = self.server.ends().into_iter();
-        let server = server.map(|(subject, end)| (Holder::Server(subject), end));
+        shown.insert(me, self.server.ends());
+        let server = server_ends(shown);
         let meta = self.cluster.meta().borrow().clone();
         let hubs = hub_certificate_ends(&meta).into_iter();
         let hubs = hubs.map(|(hub, end)| (Holder::Hub(hub), end));
@@ -102,6 +112,7 @@ impl Certificates {
             }
             match self.server.reload() {
                 Ok(()) => {
+                    self.cluster.publish_server_certificates(self.server.ends());
                     complained = false;
                     daily.reset_immediately();
                 }
@@ -116,7 +127,7 @@ impl Certificates {
 
     /// Writes a line for each certificate that runs out. Other nodes tell of their own.
     fn warn(&self) {
-        for expiry in self.expiring(SystemClock.now()) {
+        for expiry in self.expiring(BTreeMap::new()) {
             if matches!(expiry.holder, Holder::Node { is_own: false, .. }) {
                 continue;
             }
@@ -141,6 +152,21 @@ pub(super) async fn measure_hub_certificates(cluster: Cluster) {
         }
         before = now;
     }
+}
+
+/// When the server certificates run out. One that several nodes show comes once.
+fn server_ends(
+    shown: BTreeMap<NodeId, Vec<(String, Timestamp)>>,
+) -> impl Iterator<Item = (Holder, Timestamp)> {
+    let mut holders = BTreeMap::<_, BTreeSet<NodeId>>::new();
+    for (node, certificates) in shown {
+        for certificate in certificates {
+            holders.entry(certificate).or_default().insert(node);
+        }
+    }
+    holders
+        .into_iter()
+        .map(|((subject, end), nodes)| (Holder::Server { subject, nodes }, end))
 }
 
 /// When the hubs' own certificates run out, by the hubs' names.
@@ -197,7 +223,11 @@ impl fmt::Display for Expiry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.holder {
             Holder::Node { id, .. } => write!(f, "the certificate of node {id}")?,
-            Holder::Server(subject) => write!(f, "the server's certificate ({subject})")?,
+            Holder::Server { subject, nodes } => {
+                let noun = if nodes.len() == 1 { "node" } else { "nodes" };
+                let ids = Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ");
+                write!(f, "the server's certificate ({subject}) at {noun} {ids}")?;
+            }
             Holder::Hub(name) => write!(f, "the certificate of hub {name}")?,
             Holder::Authority(name) => write!(f, "the devices' authority {name}")?,
         }
@@ -212,7 +242,7 @@ impl fmt::Display for Expiry {
                 f,
                 ": `roost pki issue node --id {id}` makes a new one, which counts after a restart"
             ),
-            Holder::Server(_) => write!(f, ": `roost pki issue server` makes a new one"),
+            Holder::Server { .. } => write!(f, ": `roost pki issue server` makes a new one"),
             Holder::Hub(_) => write!(f, ": `roost hub certificate set` takes a new one"),
             Holder::Authority(_) => write!(
                 f,

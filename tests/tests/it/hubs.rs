@@ -4,6 +4,7 @@
 //! share one of their own, except for `life`, which stops nodes.
 
 mod commands;
+mod expiry;
 mod isolation;
 mod life;
 mod rights;
