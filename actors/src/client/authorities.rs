@@ -53,7 +53,6 @@ impl HubClient {
             precondition,
         };
         self.change_access(change).await?;
-        tracing::info!(authority = name, "certificate authority registered");
         self.authority(name)
     }
 
@@ -70,9 +69,7 @@ impl HubClient {
             name: name.to_owned(),
             precondition,
         };
-        self.change_access(change).await?;
-        tracing::info!(authority = name, "certificate authority deleted");
-        Ok(())
+        self.change_access(change).await
     }
 
     /// Draws a verification code. An authority that was verified is so no more, and the sessions of its
@@ -123,7 +120,6 @@ impl HubClient {
             at: now,
         };
         self.change_access(change).await?;
-        tracing::info!(authority = name, "certificate authority verified");
         self.authority(name)
     }
 
@@ -147,7 +143,6 @@ impl HubClient {
             RevocationList::accept(&der, &authority, at).map_err(invalid)
         };
         let list = read_upload(accept).await?;
-        let revoked = list.len();
         let change = AccessCommand::PutRevocationList {
             name: name.to_owned(),
             certificate,
@@ -156,7 +151,6 @@ impl HubClient {
             at,
         };
         self.change_access(change).await?;
-        tracing::info!(authority = name, revoked, "revocation list in force");
         self.authority(name)
     }
 

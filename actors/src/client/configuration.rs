@@ -48,10 +48,7 @@ impl HubClient {
                 read,
             };
             match self.revise(command).await {
-                Ok(()) => {
-                    tracing::info!(?changes, "the hub is configured anew");
-                    return self.configuration();
-                }
+                Ok(()) => return self.configuration(),
                 // A concurrent change came first: retry on top of it.
                 Err(error) if error.code() == ErrorCode::PreconditionFailed => {
                     self.await_other_version(read).await?;

@@ -73,7 +73,6 @@ impl HubClient {
             limit: self.context.limits().max_policies,
         };
         self.change_access(change).await?;
-        tracing::info!(policy = policy.name, permissions = %policy.permissions, "policy put");
         Ok(policy)
     }
 
@@ -91,9 +90,7 @@ impl HubClient {
             name: name.to_owned(),
             precondition,
         };
-        self.change_access(change).await?;
-        tracing::info!(policy = name, "policy deleted");
-        Ok(())
+        self.change_access(change).await
     }
 
     /// Replaces one key of a policy by a new one. Sessions that were opened with the old one are cut when
@@ -121,7 +118,6 @@ impl HubClient {
             precondition,
         };
         self.change_access(change).await?;
-        tracing::info!(policy = name, ?slot, "policy key regenerated");
         Ok(self.policy(name).unwrap_or(policy))
     }
 }

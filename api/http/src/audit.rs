@@ -5,7 +5,7 @@
 //! ```
 //!
 //! All lines have the target `audit`. Daily traffic (telemetry, messages, twins, methods, checkpoints) writes none.
-//! Neither do reads, except backups, which contain every key.
+//! Neither do reads, except those of a policy's keys, and backups and exports, which contain every device's.
 
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest};
@@ -18,6 +18,8 @@ use crate::respond::Answer;
 
 /// Characters of a name in a line.
 const LONGEST: usize = 256;
+/// Characters of the details in a line.
+const LONGEST_DETAILS: usize = 4096;
 
 /// A change that is asked for, as its line will tell it. It travels with the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +27,8 @@ pub(crate) struct Record {
     action: &'static str,
     /// Of the identity, policy, authority, group or node.
     name: String,
+    /// New values, granted permissions and the like; never a secret.
+    details: Option<String>,
     /// None for a change of the cluster.
     hub: Option<String>,
     /// The policy or device whose credential was accepted.
@@ -55,6 +59,7 @@ fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'
     Some(match (method.as_str(), template) {
         ("POST", "/devices") => "bulk registry call",
         ("POST", "/admin/import") => "import",
+        ("GET", "/admin/export") => "export",
         ("PUT", "/devices/{id}") if is_update => "update device",
         ("PUT", "/devices/{id}") => "create device",
         ("DELETE", "/devices/{id}") => "delete device",
@@ -76,6 +81,7 @@ fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'
         ("PUT", "/admin/hub/certificate") => "put hub certificate",
         ("DELETE", "/admin/hub/certificate") => "delete hub certificate",
         ("PATCH", "/admin/hub") => "change settings",
+        ("GET", "/admin/policies/{name}") => "read policy keys",
         ("PUT", "/admin/policies/{name}") => "put policy",
         ("DELETE", "/admin/policies/{name}") => "delete policy",
         ("POST", "/admin/policies/{name}/keys/{key}/regenerate") => "regenerate policy key",
@@ -105,6 +111,7 @@ impl Record {
         let record = Record {
             action,
             name: shortened(&params.joined()),
+            details: None,
             hub: None,
             by: None,
             peer: peer(request),
@@ -132,6 +139,12 @@ impl Record {
     /// Notes what the path does not say.
     pub(crate) fn set_subject(request: &HttpRequest, name: &str) {
         update_record(request, |record| record.name = shortened(name));
+    }
+
+    /// Notes the new values. They must contain no secret.
+    pub(crate) fn set_details(request: &HttpRequest, details: &str) {
+        let details = details.chars().take(LONGEST_DETAILS).collect();
+        update_record(request, |record| record.details = Some(details));
     }
 
     /// Notes how many parts of the change were made.
@@ -170,6 +183,7 @@ impl Record {
         tracing::info!(
             target: "audit",
             name,
+            details = self.details.as_deref(),
             result,
             by = self.by.as_deref().unwrap_or("nobody known"),
             peer = self.peer,

@@ -9,11 +9,15 @@ use crate::route::{Access, ROUTES};
 use crate::router;
 
 #[test]
-fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_backups() {
+fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_those_with_keys() {
     for route in ROUTES {
         let told = audited_action(&route.method, route.template, false);
         let is_change = match route.access {
-            _ if route.method == Method::GET => route.template.starts_with("/admin/backup/"),
+            _ if route.method == Method::GET => {
+                ["/admin/backup/", "/admin/export", "/admin/policies/"]
+                    .iter()
+                    .any(|start| route.template.starts_with(start))
+            }
             Access::RegistryWrite | Access::ModulesWrite | Access::Owner | Access::Operator => true,
             Access::ServiceConnect => route.template.ends_with("/consumerGroups/{cg}"),
             _ => false,

@@ -5,6 +5,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::{HubClient, HubError};
 use roost_model::{CertificateAuthority, Precondition};
 
+use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{AuthorityDocument, ErrorBody, RawBody};
 use crate::headers::if_match;
@@ -147,7 +148,15 @@ where
     let size = file.len();
     let name = call.params.get("name").to_owned();
     let changed = change(call.hub().clone(), name, file, precondition);
-    authority_response(&offload::wait(size, async { Ok(changed.await?) }).await?)
+    let authority = offload::wait(size, async { Ok(changed.await?) }).await?;
+    Record::set_details(&call.request, &audit_details(&authority));
+    authority_response(&authority)
+}
+
+fn audit_details(authority: &CertificateAuthority) -> String {
+    let revoked = authority.revoked.as_ref().map_or(0, |list| list.len());
+    let (serial, subject) = (&authority.facts.serial, &authority.facts.subject);
+    format!("revoked={revoked}; serial={serial}; subject={subject}")
 }
 
 fn authority_response(authority: &CertificateAuthority) -> Answer {

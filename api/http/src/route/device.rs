@@ -5,6 +5,7 @@ use actix_web::http::header::HeaderValue;
 use roost_actors::client::{IdentityDraft, IdentityView};
 use roost_model::{Identity, Precondition};
 
+use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{AuthenticationRequest, DeviceDocument, DeviceFields, DeviceRequest, ErrorBody};
 use crate::error::ApiError;
@@ -92,6 +93,10 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         None => create(&call, identity, fields, authentication).await?,
         Some(precondition) => update(&call, identity, fields, authentication, precondition).await?,
     };
+    Record::set_details(
+        &call.request,
+        &format!("status={}", view.record.status.name()),
+    );
     device_response(&view)
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     let (present, _) = call.hub().configuration()?;
     let present = serde_json::to_value(&present).map_err(ApiError::internal)?;
     let changes = named(changes, &present, "")?;
-    Record::set_subject(&call.request, &names(&changes, "").join(", "));
+    Record::set_details(&call.request, &assignments(&changes, "").join("; "));
     check_new_name(&call, &changes)?;
     hub_response(&call.hub().configure(&changes, precondition).await?)
 }
@@ -101,13 +101,13 @@ fn named(
     Ok(all)
 }
 
-/// The settings in a document, with their sections.
-fn names(changes: &Map<String, Value>, section: &str) -> Vec<String> {
-    let names = changes.iter().flat_map(|(name, value)| match value {
-        Value::Object(inner) => names(inner, &format!("{section}{name}.")),
-        _ => vec![format!("{section}{name}")],
+/// The settings in a document, each as `section.name=value`.
+fn assignments(changes: &Map<String, Value>, section: &str) -> Vec<String> {
+    let assignments = changes.iter().flat_map(|(name, value)| match value {
+        Value::Object(inner) => assignments(inner, &format!("{section}{name}.")),
+        _ => vec![format!("{section}{name}={value}")],
     });
-    names.collect()
+    assignments.collect()
 }
 
 fn hub_response((configuration, etag): &(HubConfiguration, ETag)) -> Answer {
@@ -130,10 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_told_by_the_names_of_their_settings() {
+    fn changes_are_told_by_the_names_and_values_of_their_settings() {
         let changes = json!({"aliases": [], "limits": {"max_policies": 3}, "retention": null});
-        let names = names(changes.as_object().unwrap(), "");
-        assert_eq!(names, ["aliases", "limits.max_policies", "retention"]);
+        let assignments = assignments(changes.as_object().unwrap(), "");
+        assert_eq!(
+            assignments,
+            ["aliases=[]", "limits.max_policies=3", "retention=null"]
+        );
     }
 
     #[test]

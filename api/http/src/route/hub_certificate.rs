@@ -2,6 +2,7 @@
 
 use roost_cluster::HubCertificate;
 
+use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{ErrorBody, HubCertificateDocument, HubCertificateRequest};
 use crate::error::{ApiError, Code};
@@ -41,6 +42,12 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     };
     let certificate = HubCertificate { chain_pem, key_pem };
     let summary = call.edge().check_certificate(&certificate)?;
+    let details = format!(
+        "not_after={}; names={}",
+        summary.not_after,
+        summary.names.join(", ")
+    );
+    Record::set_details(&call.request, &details);
     store_certificate(&call, Some(certificate)).await?;
     respond::document(&HubCertificateDocument::from(summary))
 }

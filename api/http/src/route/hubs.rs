@@ -37,6 +37,11 @@ pub(crate) async fn create(mut call: Call) -> Answer {
     let name = &unit.settings.configuration.name;
     Record::set_subject(&call.request, name.as_str());
     Record::set_hub(&call.request, name.as_str());
+    let details = format!(
+        "partitions={}; replication={}",
+        unit.partitions, unit.replication
+    );
+    Record::set_details(&call.request, &details);
     let policies = unit.settings.policies.values();
     let created = CreatedHubDocument {
         name: name.to_string(),

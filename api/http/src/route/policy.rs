@@ -1,8 +1,10 @@
 //! `/admin/policies`: shared access policies.
 
 use actix_web::http::StatusCode;
+use roost_actors::client::PolicyDraft;
 use roost_model::{KeySlot, Precondition, SharedAccessPolicy};
 
+use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{ErrorBody, PolicyDocument, PolicyRequest};
 use crate::error::{ApiError, Code};
@@ -55,6 +57,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         None => StatusCode::CREATED,
     };
     let draft = request.check(name)?;
+    Record::set_details(&call.request, &audit_details(&draft));
     policy_response(status, &call.hub().put_policy(draft, precondition).await?)
 }
 
@@ -98,6 +101,17 @@ pub(crate) async fn regenerate(call: Call) -> Answer {
         .regenerate_policy_key(&policy.name, slot, precondition)
         .await?;
     policy_response(StatusCode::OK, &policy)
+}
+
+/// The permissions, and which keys the caller has chosen.
+fn audit_details(draft: &PolicyDraft) -> String {
+    let keys = match (&draft.primary, &draft.secondary) {
+        (None, None) => "",
+        (Some(_), None) => "; primary key given",
+        (None, Some(_)) => "; secondary key given",
+        (Some(_), Some(_)) => "; both keys given",
+    };
+    format!("rights={}{keys}", draft.permissions)
 }
 
 fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {

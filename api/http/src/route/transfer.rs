@@ -3,6 +3,7 @@
 use actix_web::HttpResponse;
 use actix_web::http::header::{CONTENT_TYPE, HeaderName};
 
+use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{Contents, ErrorBody, ExportLine, ImportReport, ImportRequest};
 use crate::respond::Answer;
@@ -33,6 +34,8 @@ pub(crate) async fn export(call: Call) -> Answer {
         keys: !call.query.flag("excludeKeys")?,
         twins: caller.has_twins(),
     };
+    let details = format!("keys={}; twins={}", contents.keys, contents.twins);
+    Record::set_details(&call.request, &details);
     let stream = export::start(call.hub(), caller, contents)?;
     let mut answer = HttpResponse::Ok();
     answer.insert_header((CONTENT_TYPE, LINES));

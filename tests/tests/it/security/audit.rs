@@ -1,4 +1,4 @@
-//! Who changed what, as the log tells it.
+//! The audit log.
 
 use reqwest::Method;
 use roost_chaos::harness::until;
@@ -42,6 +42,7 @@ async fn each_change_is_one_line_with_who_made_it_and_from_where() {
     for text in ["policy iothubowner", "127.0.", "done"] {
         assert!(line.contains(text), "{line}");
     }
+    lines(&["create device", "audit-lamp", "status=enabled"]).await;
     let all = lines(&["audit-lamp"]).await;
     assert_eq!(all.len(), 2, "reading writes none: {all:?}");
     assert!(!all.concat().contains(key.as_str().unwrap()), "{all:?}");
@@ -75,4 +76,38 @@ async fn a_bulk_call_is_one_line_with_counts_and_a_refusal_has_its_tracking_id()
     let stranger = owner(0).request(Method::DELETE, "/devices/audit-any");
     expect_error(401, 401_003, "IotHubUnauthorized", stranger).await;
     lines(&["delete device", "audit-any", "nobody known", "refused"]).await;
+}
+
+#[tokio::test]
+async fn a_line_has_the_granted_rights_or_the_new_values_and_never_a_key() {
+    const KEY: &str = "YXVkaXQtYXVkaXQtYXVkaXQtYXVkaXQt";
+    let _turn = POLICIES.lock().await;
+    let path = "/admin/policies/audit-granted";
+    let policy = json!({ "rights": "RegistryRead", "primaryKey": KEY });
+    expect(201, owner(0).authorized(Method::PUT, path).json(&policy)).await;
+    expect(204, upload(0, Method::DELETE, path, "")).await;
+    let details = "rights=RegistryRead; primary key given";
+    lines(&["audit-granted", details, "policy iothubowner", "hub="]).await;
+    lines(&["delete policy", "audit-granted"]).await;
+    let log = cluster().node_log(file().nodes[0].id);
+    assert_eq!(log.matches("audit-granted").count(), 2, "one line a change");
+    assert!(!log.contains(KEY));
+
+    // Refused, so that the hub stays as other tests expect it.
+    let changes = json!({ "limits": { "max_twin_depth": -7 } });
+    let request = owner(0).authorized(Method::PATCH, "/admin/hub");
+    expect(400, request.json(&changes)).await;
+    lines(&["change settings", "limits.max_twin_depth=-7", "refused"]).await;
+}
+
+#[tokio::test]
+async fn exports_and_reads_of_policy_keys_have_their_lines() {
+    for (path, texts) in [
+        ("/admin/export", ["export", "keys=true; twins=true"]),
+        ("/admin/policies/service", ["read policy keys", "service"]),
+    ] {
+        let answer = owner(0).authorized(Method::GET, path).send().await;
+        assert_eq!(answer.unwrap().status(), 200);
+        lines(&texts).await;
+    }
 }
