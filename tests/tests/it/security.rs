@@ -1,4 +1,4 @@
-//! Who may come in: certificates and their authorities, policies and their keys, and how fast a right
+//! Access control: certificates and their authorities, policies and their keys, and how fast a right
 //! that is taken away is gone.
 
 mod audit;
@@ -6,6 +6,7 @@ mod authorities;
 mod beginnings;
 mod callers;
 mod hub_selection;
+mod links;
 mod long_packets;
 mod permissions;
 mod policies;

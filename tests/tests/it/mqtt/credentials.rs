@@ -1,4 +1,4 @@
-//! Who may connect.
+//! The credentials that a CONNECT is accepted or refused with.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Who calls in the tests that hold the hub against a table of rights, and how such a table is read.
+//! The callers in the tables of rights, and the parser of those tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +53,7 @@ pub(super) fn rows(table: &'static str) -> BTreeMap<(String, String), BTreeSet<&
     rows.collect()
 }
 
-/// Something that is not there for every parameter but the identity, so that nothing is changed by who may.
+/// Fills in a path. Parameters other than the identity name nothing that exists, so allowed calls change nothing.
 pub(super) fn fill(template: &str, device: &str) -> String {
     let segments = template.split('/').map(|segment| match segment {
         "{id}" if template.starts_with("/admin/") => "-",
@@ -116,7 +116,7 @@ async fn identity(name: &'static str, id: &str, body: &Value, device: &'static s
     }
 }
 
-/// Who shows nothing, and who shows a token of the owner's policy that another key has signed.
+/// Callers without a valid credential: one has no token, one an owner's token signed with a wrong key.
 pub(super) fn strangers(device: &'static str) -> Vec<Caller> {
     let text = &file().connection_strings.iothubowner;
     let own: ConnectionString = text.parse().unwrap();

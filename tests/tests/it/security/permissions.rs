@@ -1,20 +1,16 @@
-//! Who may call what: every route of the hub with every kind of caller, against a written table.
+//! Rights over HTTPS: every route of the hub with every kind of caller, against a written table.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use reqwest::{Method, Response};
-use roost_amqp::codec::Role;
-use roost_chaos::harness::amqp::frames;
 use serde_json::Value;
-use tokio::sync::OnceCell;
 
-use super::callers::{Caller, fill, identities, policies, rows, strangers};
-use crate::fixture::{FEEDBACK, RawAmqp, cluster, event_stream, node, owner};
+use super::callers::{fill, identities, policies, rows, strangers};
+use crate::fixture::{FEEDBACK, cluster, owner};
 
-/// Each route and its callers by their names, see [`Caller`]. Whoever is not named gets 401; who shows nothing, a
-/// wrong key, or the credential of another device is never named. `*` is anyone: the protocol in the WebSocket asks
-/// for a credential.
+/// Each route and the names of its [callers](super::callers::Caller). All others get 401, among them strangers and
+/// other devices. `*` is anyone: the protocol in the WebSocket asks for a credential.
 const RIGHTS: &str = "
 GET    /devices                                                        O R W
 POST   /devices                                                        O W
@@ -96,30 +92,13 @@ GET    /$iothub/websocket                                              *
 GET    /$servicebus/websocket                                          *
 ";
 
-/// The same for links of AMQP: `to` the hub or `from` it. `stream` is the hub's event stream.
-const LINKS: &str = "
-to    /devices/rights-lamp/messages/events         O P d
-from  /devices/rights-lamp/messages/devicebound    O P d
-to    /messages/devicebound                        O S
-from  /messages/servicebound/feedback              O S
-from  stream/ConsumerGroups/$Default/Partitions/0  O S
-";
-
 /// These routes need nothing but the right, and cannot be taken back.
 const NOT_CALLED: [&str; 2] = ["/admin/cluster/upgrade", "/admin/cluster/key"];
 
-/// No identity has this entity tag: whoever may delete one does not.
+/// No identity has this entity tag, so an authorized DELETE removes nothing.
 const NO_VERSION: &str = "\"bm9uZQ==\"";
 
 const LAMP: &str = "rights-lamp";
-
-/// Made once for both tests here.
-static DEVICES: OnceCell<Vec<Caller>> = OnceCell::const_new();
-
-async fn devices() -> &'static [Caller] {
-    let made = || identities(LAMP, "rights-edge");
-    DEVICES.get_or_init(made).await
-}
 
 /// What the program writes about its table of routes.
 fn routes() -> BTreeSet<(String, String)> {
@@ -142,8 +121,8 @@ fn every_route_has_its_row() {
     assert!(gone.is_empty(), "without a route: {gone:?}");
 }
 
-/// Whoever reads feedback holds it for a while, and others wait for theirs.
-async fn give_back(path: &str, answer: &Response) {
+/// Abandons the feedback that a read has locked, so that other tests need not wait for it.
+async fn abandon_feedback(path: &str, answer: &Response) {
     let lock = answer
         .headers()
         .get("ETag")
@@ -157,10 +136,10 @@ async fn give_back(path: &str, answer: &Response) {
 
 #[tokio::test]
 async fn every_caller_may_do_what_the_table_says_and_nothing_else() {
-    // It reads that, too.
+    // Some of the calls lock feedback.
     let _alone = FEEDBACK.lock().await;
     let _ = cluster();
-    let (devices, policies) = (devices().await, policies(LAMP).await);
+    let (devices, policies) = (identities(LAMP, "rights-edge").await, policies(LAMP).await);
     let strangers = strangers(LAMP);
     let callers = devices.iter().chain(&policies).chain(&strangers);
     let (mut refused, mut allowed) = (0, 0);
@@ -188,34 +167,9 @@ async fn every_caller_may_do_what_the_table_says_and_nothing_else() {
             }
             allowed += usize::from(is_allowed);
             refused += usize::from(!is_allowed);
-            give_back(&path, &answer).await;
+            abandon_feedback(&path, &answer).await;
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     println!("{refused} calls refused, {allowed} calls allowed");
-}
-
-#[tokio::test]
-async fn every_caller_has_the_links_that_the_table_says_and_no_others() {
-    // One of them reads that, too.
-    let _alone = FEEDBACK.lock().await;
-    let (devices, policies) = (devices().await, policies(LAMP).await);
-    let mut wrong = Vec::new();
-    for caller in devices.iter().chain(&policies) {
-        for ((way, address), may) in &rows(LINKS) {
-            let address = address.replace("stream", &event_stream());
-            let role = match way.as_str() {
-                "to" => Role::Sender,
-                _ => Role::Receiver,
-            };
-            let mut peer = RawAmqp::open(node(0));
-            let token = caller.token.as_deref().unwrap();
-            assert_eq!(peer.put_token(token).unwrap(), 200, "{}", caller.name);
-            let is_there = matches!(peer.attach(&frames::attach(10, role, &address)), Ok(Ok(())));
-            if is_there != may.contains(caller.name) {
-                wrong.push(format!("{}: {way} {address}: {is_there}", caller.name));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
