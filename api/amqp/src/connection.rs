@@ -25,6 +25,8 @@ mod management;
 mod proof;
 mod reading;
 mod receiving;
+mod renewal;
+mod revalidation;
 mod sending;
 mod settling;
 
@@ -37,7 +39,7 @@ use std::time::{Duration, Instant};
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use roost_edge::{Edge, Protocol, TimeSlice};
+use roost_edge::{Edge, Protocol, Session, TimeSlice};
 use roost_model::{CertificateChain, Identity};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
@@ -45,8 +47,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backlog::Backlog;
 use crate::context::Context;
-use crate::engine::{Engine, Event, LinkId};
-use crate::grants::Grants;
+use crate::engine::{Engine, Event, LinkId, Progress};
+use crate::grants::{Grants, Renewals};
 use crate::limits;
 use crate::link::device::Device;
 use crate::link::replies::ReplyLinks;
@@ -92,6 +94,7 @@ pub(crate) struct Connection {
     /// The client's SDK, if it reads events.
     reader_client: ReaderClient,
     grants: Grants,
+    renewals: Renewals<Arc<Session>>,
     /// Since when the connection has had no verified credential.
     unproven_since: Option<Instant>,
     /// It was opened with a password, and ends with it.
@@ -99,7 +102,7 @@ pub(crate) struct Connection {
     links: HashMap<LinkId, Link>,
     /// Those of them on which answers go out.
     replies: ReplyLinks,
-    /// The device of each link that waits for its session or subscription.
+    /// The device of each link that waits for its session.
     pending_links: HashMap<LinkId, Identity>,
     devices: HashMap<Identity, Device>,
     /// Answers that wait for a link.
@@ -145,6 +148,7 @@ impl Connection {
             host: String::new(),
             reader_client: ReaderClient::default(),
             grants: Grants::new(peer.certificates),
+            renewals: Renewals::new(),
             unproven_since: Some(now),
             by_password: false,
             links: HashMap::new(),
@@ -180,6 +184,7 @@ impl Connection {
         });
         loop {
             self.unwritten = output.len();
+            self.revalidate_if_due(&mut slice).await;
             self.handle_events(&mut input, &mut slice).await;
             self.refill();
             let more = self.engine.transmit(Instant::now());
@@ -213,7 +218,11 @@ impl Connection {
                         return;
                     }
                 }
-                Some(done) = self.work.next(), if !self.work.is_empty() => self.on_done(done),
+                Some(done) = self.work.next(), if !self.work.is_empty() => {
+                    let began = Instant::now();
+                    self.on_done(done);
+                    slice.spend(began.elapsed()).await;
+                }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
                 // Without a close frame, as if the node had died: whatever error stood in it, some SDKs would
                 // take it for an answer to what they did, and not connect again.
@@ -224,12 +233,14 @@ impl Connection {
 
     /// Handles what the client has sent, as long as there is room for what it leads to.
     async fn handle_events(&mut self, input: &mut BytesMut, slice: &mut TimeSlice) {
-        while self.engine.buffered() + self.unwritten < HIGH_WATER {
-            self.pump_readers();
+        let mut is_blocked = false;
+        while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
             let began = Instant::now();
-            match self.engine.poll(began, input) {
-                Some(event) => self.on_event(event),
-                None => break,
+            self.pump_readers();
+            match self.engine.poll_frame(began, input) {
+                Progress::Event(event) => self.on_event(event),
+                Progress::Silent => {}
+                Progress::Blocked => is_blocked = true,
             }
             slice.spend(began.elapsed()).await;
         }

@@ -29,7 +29,7 @@ mod timers;
 
 pub use self::command::{Accept, Gone, SendError};
 pub use self::config::EngineConfig;
-pub use self::event::{Attaching, Delivery, Event, Opened, Side};
+pub use self::event::{Attaching, Delivery, Event, Opened, Progress, Side};
 pub use self::id::{DeliveryId, LinkId, SessionId};
 pub use self::link::Outgoing;
 
@@ -92,17 +92,25 @@ impl Engine {
     /// [transmitted](Engine::transmit).
     pub fn poll(&mut self, now: Instant, input: &mut BytesMut) -> Option<Event> {
         loop {
-            if let Some(event) = self.events.pop_front() {
-                return Some(event);
-            }
-            if !self.step(now, input) {
-                if self.events.is_empty() {
-                    // Frees the capacity that a burst has left.
-                    self.events = VecDeque::new();
-                }
-                return None;
+            match self.poll_frame(now, input) {
+                Progress::Event(event) => return Some(event),
+                Progress::Silent => {}
+                Progress::Blocked => return None,
             }
         }
+    }
+
+    /// As [`poll`](Engine::poll), but takes one frame at most: a host that shares its thread can
+    /// yield between frames that give no event.
+    pub fn poll_frame(&mut self, now: Instant, input: &mut BytesMut) -> Progress {
+        if self.events.is_empty() && !self.step(now, input) {
+            // Frees the capacity that a burst has left.
+            self.events.shrink_to_fit();
+            return Progress::Blocked;
+        }
+        self.events
+            .pop_front()
+            .map_or(Progress::Silent, Progress::Event)
     }
 
     /// Bytes for the client. Windows that the client has used up are opened here, so that a client

@@ -1,10 +1,17 @@
 //! The verified credentials of a connection, all of one hub.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+mod policy_tokens;
+mod renewals;
+
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use roost_edge::{Credential, Edge, Principal, Refusal};
 use roost_model::{CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp};
+
+pub(crate) use policy_tokens::PolicyToken;
+use policy_tokens::PolicyTokens;
+pub(crate) use renewals::Renewals;
 
 /// The permission that every service link needs.
 const NEEDED: Permissions = Permissions::SERVICE_CONNECT;
@@ -14,10 +21,7 @@ const NEEDED: Permissions = Permissions::SERVICE_CONNECT;
 pub(crate) struct Grants {
     /// The token of each device that has put one of its own.
     devices: HashMap<Identity, DeviceToken>,
-    /// Tokens of policies, numbered so that the newest is the last; one for each scope.
-    policies: BTreeMap<u64, PolicyToken>,
-    /// The number of each scope's token.
-    scopes: HashMap<Scope, u64>,
+    policies: PolicyTokens,
     /// The client certificates of the TLS handshake.
     certificates: Option<CertificateChain>,
 }
@@ -28,19 +32,11 @@ struct DeviceToken {
     expires_at: Timestamp,
 }
 
-#[derive(Debug)]
-struct PolicyToken {
-    token: Arc<str>,
-    scope: Scope,
-    expires_at: Timestamp,
-}
-
 /// The token and policy that authorize a service link.
 #[derive(Debug, Clone)]
 pub(crate) struct LinkGrant {
     /// A renewed token for the same takes the place of the first.
-    scope: Scope,
-    token: Arc<str>,
+    token: Arc<PolicyToken>,
     /// The link's resource.
     resource: Vec<String>,
     principal: Principal,
@@ -74,7 +70,8 @@ pub(crate) struct Bearer {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Scope {
     policy: String,
-    path: Vec<String>,
+    /// Segments, joined by `/`.
+    path: Arc<str>,
 }
 
 // === impl Scope ===
@@ -84,15 +81,8 @@ impl Scope {
     pub(crate) fn all(policy: &str) -> Scope {
         Scope {
             policy: policy.to_owned(),
-            path: Vec::new(),
+            path: Arc::default(),
         }
-    }
-
-    /// False when its token is for another resource in any spelling, and need not be checked.
-    fn may_cover(&self, resource: &[&str]) -> bool {
-        let mut segments = self.path.iter().zip(resource);
-        self.path.len() <= resource.len()
-            && segments.all(|(own, wanted)| own.eq_ignore_ascii_case(wanted) || own.contains('%'))
     }
 }
 
@@ -121,7 +111,7 @@ impl Subject {
                 })?;
                 return Ok(Subject::Policy(Scope {
                     policy: policy.to_owned(),
-                    path: path.to_vec(),
+                    path: path.join("/").into(),
                 }));
             }
         };
@@ -192,7 +182,7 @@ impl Grants {
                 let mut candidates = std::iter::once(&bearer.written).chain(&bearer.decoded);
                 candidates.any(|identity| self.devices.contains_key(identity))
             }
-            Subject::Policy(scope) => self.scopes.contains_key(scope),
+            Subject::Policy(scope) => self.policies.get(scope).is_some(),
         };
         renews || self.devices.len() + self.policies.len() < most
     }
@@ -207,7 +197,17 @@ impl Grants {
 
     /// Whether this very token of a policy is kept.
     pub(crate) fn has_policy_token(&self, token: &str) -> bool {
-        self.policies.values().any(|known| &*known.token == token)
+        let Ok(Subject::Policy(scope)) = Subject::of(token) else {
+            return false;
+        };
+        self.policies
+            .get(&scope)
+            .is_some_and(|kept| kept.text == token)
+    }
+
+    /// The newest token of a scope.
+    pub(crate) fn policy_token(&self, scope: &Scope) -> Option<&Arc<PolicyToken>> {
+        self.policies.get(scope)
     }
 
     /// Whether there can be service links: each rests on the token of a policy.
@@ -231,34 +231,28 @@ impl Grants {
         token: String,
         scope: Scope,
     ) -> Result<(), Refusal> {
-        let path: Vec<&str> = scope.path.iter().map(String::as_str).collect();
+        let path: Vec<&str> = match &*scope.path {
+            "" => Vec::new(),
+            path => path.split('/').collect(),
+        };
         edge.authorize(Some(&token), &path, Permissions::NONE)?;
         let expires_at = SasToken::parse(&token).map_or(Timestamp::NEVER, |one| one.expires_at());
-        self.insert_policy(PolicyToken {
-            token: token.into(),
+        self.policies.insert(PolicyToken {
+            text: token,
             scope,
             expires_at,
         });
         Ok(())
     }
 
-    fn insert_policy(&mut self, token: PolicyToken) {
-        let newest = self.policies.last_key_value();
-        let number = newest.map_or(0, |(number, _)| number + 1);
-        if let Some(older) = self.scopes.insert(token.scope.clone(), number) {
-            self.policies.remove(&older);
-        }
-        self.policies.insert(number, token);
-    }
-
-    /// The credential for a device, and its scope if it is a policy's token. In order of preference: its own token,
+    /// The credential for a device, and the policy's token if it is one. In order of preference: its own token,
     /// its device's, a policy's, a certificate. A gateway shows a certificate of its own and has tokens for its
     /// devices.
     pub(crate) fn credential(
         &self,
         edge: &Edge,
         identity: &Identity,
-    ) -> (Credential, Option<Scope>) {
+    ) -> (Credential, Option<Arc<PolicyToken>>) {
         let now = edge.now();
         let alive = |one: &&DeviceToken| one.expires_at > now;
         let parent = Identity::device(identity.device.clone());
@@ -273,14 +267,12 @@ impl Grants {
             return (Credential::Sas(token), None);
         }
         let resource = identity.resource();
-        let connects = |one: &&PolicyToken| {
+        let connects = |token: &&Arc<PolicyToken>| {
             let needed = Permissions::DEVICE_CONNECT;
-            one.scope.may_cover(&resource)
-                && edge.authorize(Some(&one.token), &resource, needed).is_ok()
+            edge.authorize(Some(&token.text), &resource, needed).is_ok()
         };
-        if let Some(policy) = self.policies.values().rev().find(connects) {
-            let token = policy.token.to_string();
-            return (Credential::Sas(token), Some(policy.scope.clone()));
+        if let Some(token) = self.policies.candidates(&resource).find(connects) {
+            return (Credential::Sas(token.text.clone()), Some(Arc::clone(token)));
         }
         let shown = self.certificates.clone();
         (
@@ -302,16 +294,13 @@ impl Grants {
             ErrorCode::IotHubUnauthorized,
             "no token for this was put on $cbs",
         );
-        for (place, policy) in self.policies.values().enumerate().rev() {
-            // The oldest one is checked in any case: its refusal says why.
-            if place > 0 && !policy.scope.may_cover(resource) {
-                continue;
-            }
-            match edge.authorize(Some(&policy.token), resource, NEEDED) {
+        // The oldest one is checked in any case: its refusal says why.
+        let oldest = self.policies.oldest();
+        for token in self.policies.candidates(resource).chain(oldest) {
+            match edge.authorize(Some(&token.text), resource, NEEDED) {
                 Ok(principal) => {
                     return Ok(LinkGrant {
-                        scope: policy.scope.clone(),
-                        token: Arc::clone(&policy.token),
+                        token: Arc::clone(token),
                         resource: resource.iter().map(|&one| one.to_owned()).collect(),
                         principal,
                     });
@@ -333,32 +322,29 @@ impl Grants {
         grant: &mut LinkGrant,
         valid: &mut ValidTokens,
     ) -> Result<(), Refusal> {
-        if valid.0.contains(&grant.token.as_ptr().addr()) {
+        if valid.0.contains(&Arc::as_ptr(&grant.token).addr()) {
             return Ok(());
         }
         let now = edge.now();
-        let number = self.scopes.get(&grant.scope);
-        let token = number
-            .and_then(|number| self.policies.get(number))
+        let token = self
+            .policies
+            .get(&grant.token.scope)
             .filter(|token| token.expires_at > now)
             .ok_or_else(|| Refusal::new(ErrorCode::IotHubUnauthorized, "the token has expired"))?;
-        if !Arc::ptr_eq(&token.token, &grant.token) {
+        if !Arc::ptr_eq(token, &grant.token) {
             let resource: Vec<&str> = grant.resource.iter().map(String::as_str).collect();
-            grant.principal = edge.authorize(Some(&token.token), &resource, NEEDED)?;
-            grant.token = Arc::clone(&token.token);
+            grant.principal = edge.authorize(Some(&token.text), &resource, NEEDED)?;
+            grant.token = Arc::clone(token);
         }
         edge.revalidate(&grant.principal)?;
-        valid.0.insert(grant.token.as_ptr().addr());
+        valid.0.insert(Arc::as_ptr(&grant.token).addr());
         Ok(())
     }
 
     /// Forgets tokens that nobody can use any more.
     pub(crate) fn forget_expired(&mut self, now: Timestamp) {
         self.devices.retain(|_, token| token.expires_at > now);
-        self.policies.retain(|_, token| token.expires_at > now);
-        let policies = &self.policies;
-        self.scopes
-            .retain(|_, number| policies.contains_key(number));
+        self.policies.forget_expired(now);
     }
 }
 
@@ -372,7 +358,7 @@ mod tests {
     }
 
     fn policy(path: &[&str]) -> Option<Subject> {
-        let path = path.iter().map(|&one| one.to_owned()).collect();
+        let path = path.join("/").into();
         let policy = "gateway".to_owned();
         Some(Subject::Policy(Scope { policy, path }))
     }
@@ -424,32 +410,5 @@ mod tests {
         assert!(!grants.has_room(&Subject::Policy(Scope::all("service")), 1));
         grants.forget_expired(Timestamp(10));
         assert!(grants.has_room(&other, 1));
-    }
-
-    #[test]
-    fn a_scope_has_its_newest_token_until_that_expires() {
-        let mut grants = Grants::default();
-        for (name, token, end) in [("a", "old", 30), ("b", "other", 20), ("a", "new", 10)] {
-            grants.insert_policy(PolicyToken {
-                token: token.into(),
-                scope: Scope::all(name),
-                expires_at: Timestamp(end),
-            });
-        }
-        let kept: Vec<&str> = grants.policies.values().map(|one| &*one.token).collect();
-        assert_eq!(kept, ["other", "new"]);
-        grants.forget_expired(Timestamp(10));
-        assert!(!grants.has_room(&Subject::Policy(Scope::all("a")), 1));
-        assert!(grants.has_room(&Subject::Policy(Scope::all("b")), 1));
-    }
-
-    #[test]
-    fn tokens_for_other_resources_are_passed_over() {
-        let mut scope = Scope::all("service");
-        assert!(scope.may_cover(&["messages", "devicebound"]));
-        scope.path = vec!["stream".to_owned(), "consumergroups".to_owned()];
-        assert!(scope.may_cover(&["stream", "ConsumerGroups", "$Default"]));
-        assert!(!scope.may_cover(&["stream"]));
-        assert!(!scope.may_cover(&["messages", "devicebound"]));
     }
 }

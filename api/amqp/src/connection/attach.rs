@@ -9,7 +9,7 @@ use crate::address::{Address, EventsNode, Ids};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Role, SenderSettleMode};
 use crate::engine::{Accept, Attaching, LinkId};
-use crate::grants::{LinkGrant, ValidTokens};
+use crate::grants::LinkGrant;
 use crate::link::feedback::FeedbackLink;
 use crate::link::{Kind, Link, Service};
 use crate::{address, entity, error, limits, metrics};
@@ -213,31 +213,6 @@ impl Connection {
                     .remove(service, link.session, address.as_deref(), id);
             }
             _ => {}
-        }
-    }
-
-    /// Ends the service links whose authorization or consumer group is gone.
-    pub(super) fn revalidate(&mut self) {
-        let (grants, edge) = (&self.grants, &self.edge);
-        let mut valid = ValidTokens::default();
-        let gone: Vec<(LinkId, Refusal)> = self
-            .links
-            .iter_mut()
-            .filter_map(|(id, link)| {
-                let revalidated = grants.revalidate(edge, link.grant.as_mut()?, &mut valid);
-                let refusal = revalidated.and_then(|()| match &link.kind {
-                    Kind::Events(reader) => find_group(edge.client(), &reader.group).map(drop),
-                    _ => Ok(()),
-                });
-                Some((*id, refusal.err()?))
-            })
-            .collect();
-        if let Some((_, refusal)) = gone.first() {
-            let peer = &self.peer;
-            tracing::info!(hub = self.hub_label(), %peer, links = gone.len(), "link ended: {refusal}");
-        }
-        for (id, refusal) in gone {
-            self.end_link(id, &refusal);
         }
     }
 

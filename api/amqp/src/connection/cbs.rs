@@ -60,13 +60,8 @@ impl Connection {
     }
 
     /// Whether there may be a token for this: one that renews another takes its place.
-    pub(super) fn check_room(&mut self, subject: &Subject) -> Result<(), Refusal> {
+    pub(super) fn check_room(&self, subject: &Subject) -> Result<(), Refusal> {
         let most = self.context.config.max_tokens;
-        if self.grants.has_room(subject, most) {
-            return Ok(());
-        }
-        // Expired tokens may still be counted.
-        self.revalidate_if_due();
         if self.grants.has_room(subject, most) {
             return Ok(());
         }
@@ -78,22 +73,10 @@ impl Connection {
 
     /// Keeps a policy's token. Devices that connected with an earlier one for the same go on with it.
     pub(super) fn policy_put(&mut self, scope: Scope, token: String) -> Result<(), Refusal> {
-        let edge = &self.edge;
-        self.grants
-            .keep_policy(edge, token.clone(), scope.clone())?;
+        self.grants.keep_policy(&self.edge, token, scope.clone())?;
         self.unproven_since = None;
-        let mut sessions = Vec::new();
-        for device in self.devices.values_mut() {
-            if device.scope.as_ref() == Some(&scope) {
-                match &device.session {
-                    Some(session) => sessions.push(Arc::clone(session)),
-                    None => device.renewed = Some(Credential::Sas(token.clone())),
-                }
-            }
-        }
-        for session in sessions {
-            self.start_work(renew(session, Credential::Sas(token.clone())));
-        }
+        self.renewals.mark_outdated(&scope);
+        self.renew_outdated(&scope);
         Ok(())
     }
 
@@ -145,9 +128,7 @@ impl Connection {
         let kept = result.and_then(|expires_at| {
             // Others may have come meanwhile.
             self.check_room(&Subject::Device(identity.clone().into()))?;
-            if let Some(device) = self.devices.get_mut(&identity) {
-                device.scope = None;
-            }
+            self.unfollow_renewals(&identity);
             self.grants.keep_device(identity, token, expires_at);
             self.unproven_since = None;
             Ok(())
@@ -176,14 +157,6 @@ impl Connection {
         let answer = to.answer(status, &description, &Value::Null);
         self.reply(Service::Cbs, to, answer);
     }
-}
-
-pub(super) async fn renew(session: Arc<Session>, credential: Credential) -> Done {
-    if let Err(refusal) = session.renew(credential).await {
-        let id = session.identity();
-        tracing::info!(hub = session.hub_label(), %id, "a session does not go on with the newer token: {refusal}");
-    }
-    Done::Nothing
 }
 
 /// The status for a token that is taken, by the name that the client gives to what it is for. Event Hubs answers

@@ -7,7 +7,6 @@ use roost_model::{Channels, ConnectionEpoch, ErrorCode, Identity};
 use tokio::sync::oneshot;
 
 use super::attach::address_of;
-use super::cbs::renew;
 use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
 use crate::codec::{Role, Value};
@@ -15,6 +14,10 @@ use crate::engine::{Attaching, LinkId};
 use crate::error;
 use crate::link::Kind;
 use crate::link::device::Device;
+
+/// Links of one device that may wait for its session or their subscription. An SDK has at most one of each of the
+/// seven kinds.
+const MAX_WAITING_LINKS: usize = 16;
 
 impl Connection {
     /// A link of a device wants to attach; the device may have to attach first.
@@ -31,6 +34,11 @@ impl Connection {
             ));
         }
         if let Some(device) = self.devices.get_mut(&identity) {
+            if device.waiting.len() >= MAX_WAITING_LINKS {
+                let reason =
+                    format!("{MAX_WAITING_LINKS} links of this device are attaching already");
+                return Err(Refusal::new(ErrorCode::IotHubQuotaExceeded, reason));
+            }
             if device.session.is_some() {
                 self.subscribe(&identity, attaching);
             } else {
@@ -39,7 +47,7 @@ impl Connection {
             }
             return Ok(());
         }
-        let (shown, scope) = self.grants.credential(&self.edge, &identity);
+        let (shown, policy_token) = self.grants.credential(&self.edge, &identity);
         if matches!(shown, Credential::None) {
             // Refused before the registry is read, so that clients without credentials cannot probe for ids.
             return Err(Refusal::new(
@@ -51,7 +59,7 @@ impl Connection {
         let model_id = model_id(&attaching);
         self.pending_links.insert(attaching.link, identity.clone());
         let device = Device {
-            scope,
+            policy_token,
             waiting: vec![attaching],
             ..Device::default()
         };
@@ -90,8 +98,8 @@ impl Connection {
             Ok(session) => {
                 let session = Arc::new(session);
                 device.session = Some(Arc::clone(&session));
-                if let Some(newer) = device.renewed.take() {
-                    self.start_work(renew(Arc::clone(&session), newer));
+                if let Some(token) = device.policy_token.clone() {
+                    self.follow_renewals(Arc::clone(&session), &token);
                 }
                 self.unproven_since = None;
                 let (peer, id) = (&self.peer, &identity);
@@ -153,9 +161,9 @@ impl Connection {
         let Some(session) = device.session.clone() else {
             return;
         };
-        // Counts among the device's links from now on: another one may go meanwhile.
+        // Counts among the device's links from now on: another one may go meanwhile. It counts until the hub has
+        // answered even if the client gives it up, which bounds the subscriptions under way.
         device.waiting.push(attaching.clone());
-        self.pending_links.insert(attaching.link, identity.clone());
         let identity = identity.clone();
         self.start_work(async move {
             let result = session
@@ -175,7 +183,6 @@ impl Connection {
         attaching: Attaching,
         result: Result<Channels, Refusal>,
     ) {
-        self.pending_links.remove(&attaching.link);
         let Some((node, device)) = self.node_of(identity, &attaching) else {
             return;
         };
@@ -259,11 +266,16 @@ impl Connection {
         }
     }
 
+    fn remove_device(&mut self, identity: &Identity) -> Option<Device> {
+        self.unfollow_renewals(identity);
+        self.devices.remove(identity)
+    }
+
     /// A device without links is not connected.
     fn detach_if_idle(&mut self, identity: &Identity) {
         let idle = |device: &Device| device.session.is_some() && device.is_idle();
         if self.devices.get(identity).is_some_and(idle)
-            && let Some(device) = self.devices.remove(identity)
+            && let Some(device) = self.remove_device(identity)
             && let Some(session) = device.session
         {
             self.start_work(async move {
@@ -291,7 +303,7 @@ impl Connection {
         if !self.devices.get(identity).is_some_and(current) {
             return;
         }
-        let Some(device) = self.devices.remove(identity) else {
+        let Some(device) = self.remove_device(identity) else {
             return;
         };
         let (peer, id) = (&self.peer, identity);

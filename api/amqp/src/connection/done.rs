@@ -14,7 +14,7 @@ use crate::backlog::Held;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, DeliveryId, LinkId};
 use crate::error;
-use crate::grants::LinkGrant;
+use crate::grants::{LinkGrant, Scope};
 use crate::link::Service;
 use crate::link::reader::Reader;
 use crate::request::ReplyTo;
@@ -81,6 +81,11 @@ pub(crate) enum Done {
         identity: Identity,
         token: String,
         result: Result<Timestamp, Refusal>,
+    },
+    /// The sessions of a scope have its newer token, but for the refused ones.
+    Renewed {
+        scope: Scope,
+        refused: Vec<(Identity, Refusal)>,
     },
     /// A question has an answer.
     Answer {
@@ -163,6 +168,7 @@ impl Connection {
                 token,
                 result,
             } => self.token_checked(to, accepted, identity, token, result),
+            Done::Renewed { scope, refused } => self.on_renewed(&scope, &refused),
             Done::Answer {
                 service,
                 to,

@@ -1,4 +1,4 @@
-//! Authentication: SASL credentials, the deadline for unauthenticated clients, and periodic revalidation.
+//! Authentication: SASL credentials, and the deadline for unauthenticated clients.
 //!
 //! Source: azure-iot-sdk-c, `iothub_service_client/src/iothub_messaging_ll.c` (`createAuthCid`).
 
@@ -13,7 +13,7 @@ use crate::codec::performative::{AmqpError, condition};
 use crate::codec::sasl::SaslCode;
 use crate::grants::{Bearer, Scope, Subject};
 use crate::sasl::Credentials;
-use crate::{error, limits, metrics};
+use crate::{limits, metrics};
 
 /// How long a raw key in SASL PLAIN is good for. Nothing expires then; the key is looked at again and
 /// again, as with any policy.
@@ -112,7 +112,7 @@ impl Connection {
         self.engine.authenticate(code);
     }
 
-    /// When [`on_deadline`](Connection::on_deadline) is due.
+    /// When [`on_deadline`](Connection::on_deadline) or a revalidation is due.
     pub(super) fn deadline(&self) -> Instant {
         let mut next = self.engine.next_deadline();
         // Asked again and again, and a gateway has tens of thousands of links: they are not looked through.
@@ -128,7 +128,6 @@ impl Connection {
     pub(super) fn on_deadline(&mut self) {
         let now = Instant::now();
         self.engine.on_deadline(now);
-        self.revalidate_if_due();
         let overdue = |since: Instant| now >= since + self.context.config.proof_timeout;
         if self.unproven_since.is_some_and(overdue) {
             self.unproven_since = None;
@@ -147,26 +146,6 @@ impl Connection {
                 condition::RESOURCE_LIMIT_EXCEEDED,
                 description,
             ));
-        }
-    }
-
-    /// Ends the links and drops the tokens that are no longer valid; at most once per interval.
-    pub(super) fn revalidate_if_due(&mut self) {
-        let now = Instant::now();
-        if now < self.last_revalidation + REVALIDATION_INTERVAL {
-            return;
-        }
-        self.last_revalidation = now;
-        self.revalidate();
-        self.grants.forget_expired(self.edge.now());
-        if !self.grants.is_empty() || !self.devices.is_empty() {
-            return;
-        }
-        if std::mem::take(&mut self.by_password) {
-            let expired = Refusal::new(ErrorCode::IotHubUnauthorized, "the password has expired");
-            self.close(error::error(&expired));
-        } else {
-            self.unproven_since.get_or_insert(now);
         }
     }
 

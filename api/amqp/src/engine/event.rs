@@ -30,7 +30,7 @@ pub enum Event {
     /// A message has arrived as a whole.
     Delivery(Box<Delivery>),
     /// The receiver says what became of a delivery. Unless it has settled it, the host does, with
-    /// [`settle`](super::Engine::settle).
+    /// [`settle`](super::Engine::settle). Only the first outcome and the settlement are reported.
     Disposition {
         /// The link it went out on.
         link: LinkId,
@@ -157,4 +157,15 @@ pub struct Delivery {
     pub settled: bool,
     /// The sections as they came. They may share a larger buffer; copy what is to stay.
     pub payload: Bytes,
+}
+
+/// The result of [`poll_frame`](super::Engine::poll_frame).
+#[derive(Debug, PartialEq)]
+pub enum Progress {
+    /// The host has to hear of this.
+    Event(Event),
+    /// A frame was taken that does not concern the host.
+    Silent,
+    /// More bytes are needed, or the host first has to [`authenticate`](super::Engine::authenticate).
+    Blocked,
 }

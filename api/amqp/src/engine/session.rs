@@ -2,12 +2,14 @@
 
 mod inbound;
 mod outbound;
+mod unsettled;
 mod write_queue;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use self::inbound::Inbound;
 use self::outbound::Outbound;
+use self::unsettled::Unsettled;
 use self::write_queue::WriteQueue;
 use super::event::Event;
 use super::id::{LinkId, SessionId};
@@ -90,12 +92,17 @@ impl Session {
             .map(|link| &mut **link)
     }
 
-    /// Forgets the deliveries of a link.
+    /// Whether neither side has detached the link.
+    pub(super) fn is_attached(&self, id: LinkId) -> bool {
+        is_attached(&self.links, id)
+    }
+
+    /// Forgets the deliveries of a link that was detached.
     pub(super) fn forget_deliveries(&mut self, handle: u32) {
-        self.inbound.unsettled.retain(|_, owner| *owner != handle);
-        self.outbound
-            .unsettled
-            .retain(|_, delivery| delivery.handle != handle);
+        let is_attached = |id| is_attached(&self.links, id);
+        self.inbound.unsettled.sweep(is_attached);
+        self.outbound.undecided.sweep(is_attached);
+        self.outbound.decided.sweep(is_attached);
         self.waiting.remove(handle);
     }
 
@@ -103,8 +110,9 @@ impl Session {
     pub(super) fn release_state(&mut self) {
         self.ending = true;
         self.links = BTreeMap::new();
-        self.inbound.unsettled = BTreeMap::new();
-        self.outbound.unsettled = BTreeMap::new();
+        self.inbound.unsettled = Unsettled::default();
+        self.outbound.undecided = Unsettled::default();
+        self.outbound.decided = Unsettled::default();
         self.waiting = WriteQueue::default();
     }
 
@@ -158,4 +166,9 @@ impl Session {
         }
         left
     }
+}
+
+fn is_attached(links: &BTreeMap<u32, Box<Link>>, id: LinkId) -> bool {
+    let link = links.get(&id.handle);
+    link.is_some_and(|link| link.id == id && link.is_attached())
 }

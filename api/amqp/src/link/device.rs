@@ -7,13 +7,11 @@ use roost_edge::{Delivery, MethodReply, Session};
 use roost_model::{LockToken, Settlement};
 use tokio::sync::oneshot;
 
-use roost_edge::Credential;
-
 use crate::address::DeviceNode;
 use crate::codec::Role;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, LinkId};
-use crate::grants::Scope;
+use crate::grants::PolicyToken;
 
 /// Settled messages that are remembered. A new leader sends again what was under way, and what the client has
 /// settled meanwhile may be among it: no more than a session holds.
@@ -24,11 +22,9 @@ const MOST_SETTLED: usize = 64;
 pub(crate) struct Device {
     /// None while it attaches.
     pub(crate) session: Option<Arc<Session>>,
-    /// The scope of the policy's token, if it connected with one.
-    pub(crate) scope: Option<Scope>,
-    /// A newer token for the same, put while it attached.
-    pub(crate) renewed: Option<Credential>,
-    /// Links that wait for the session.
+    /// The policy's token, if it connected with one and has put none of its own since.
+    pub(crate) policy_token: Option<Arc<PolicyToken>>,
+    /// Links that wait for the session or for their subscription.
     pub(crate) waiting: Vec<Attaching>,
     /// Its links; at most one for each node and role.
     pub(crate) links: HashMap<(DeviceNode, Role), LinkId>,

@@ -21,10 +21,14 @@ impl Engine {
         state: DeliveryState,
     ) -> Result<(), Gone> {
         let session = self.sessions.get_mut(&link.channel).ok_or(Gone)?;
-        let role = session.link(link).ok_or(Gone)?.role();
+        let entry = session.link(link).ok_or(Gone)?;
+        if !entry.is_attached() {
+            return Ok(());
+        }
+        let role = entry.role();
         let known = match role {
-            Role::Receiver => session.inbound.unsettled.remove(&delivery.0).is_some(),
-            Role::Sender => session.outbound.unsettled.remove(&delivery.0).is_some(),
+            Role::Receiver => session.inbound.unsettled.remove(delivery.0),
+            Role::Sender => session.outbound.remove(delivery.0),
         };
         if !known {
             return Ok(());

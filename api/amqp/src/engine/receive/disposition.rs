@@ -1,14 +1,14 @@
 //! Disposition [2.7.6].
-
-use std::collections::BTreeMap;
+//!
+//! Each delivery that a frame visits leaves its table, so that a range costs nothing when it is repeated.
 
 use super::super::event::Event;
 use super::super::id::DeliveryId;
 use super::super::link::LinkEnd;
 use super::super::session::{Events, Session};
+use crate::codec::Role;
 use crate::codec::delivery_state::DeliveryState;
 use crate::codec::performative::Disposition;
-use crate::codec::{Role, SequenceNo};
 use crate::engine::Engine;
 
 impl Engine {
@@ -17,10 +17,16 @@ impl Engine {
             return;
         };
         match disposition.role {
+            Role::Receiver if disposition.settled => {
+                report_settlements(session, disposition, &mut self.events);
+            }
             Role::Receiver => {
-                let known = outcomes(session, disposition, &mut self.events);
-                let last = disposition.last.unwrap_or(disposition.first);
-                if !known && !disposition.settled && session.outbound.has_sent(last) {
+                let outbound = &session.outbound;
+                if outbound.undecided.overlaps(disposition)
+                    || outbound.decided.overlaps(disposition)
+                {
+                    report_outcomes(session, disposition, &mut self.events);
+                } else if outbound.has_sent(disposition.last.unwrap_or(disposition.first)) {
                     // A client that settles second waits for us, whether we keep track or not.
                     let answer = Disposition {
                         role: Role::Sender,
@@ -39,83 +45,59 @@ impl Engine {
     }
 }
 
-/// The client says what became of deliveries that it received. False when none of them is known.
-fn outcomes(session: &mut Session, disposition: &Disposition, events: &mut Events) -> bool {
-    let deliveries = range(&session.outbound.unsettled, disposition);
-    let known = !deliveries.is_empty();
-    // One frame can be about thousands of deliveries and have a long text in it.
-    let state = disposition.state.as_ref().map(DeliveryState::bare);
-    let decided = state.as_ref().is_some_and(DeliveryState::is_outcome);
-    for delivery in deliveries {
-        let Some(unsettled) = session.outbound.unsettled.get_mut(&delivery) else {
-            continue;
-        };
-        if unsettled.decided && !disposition.settled {
-            continue;
+/// The client says what became of deliveries that it received, and waits for the host to settle them.
+fn report_outcomes(session: &mut Session, disposition: &Disposition, events: &mut Events) {
+    let Some(outcome) = bare_state(disposition).filter(DeliveryState::is_outcome) else {
+        return;
+    };
+    while let Some((delivery, link, token)) = session.outbound.undecided.pop(disposition) {
+        if session.is_attached(link) {
+            session.outbound.decided.insert(delivery, link, token);
+            events.push_back(Event::Disposition {
+                link,
+                delivery: DeliveryId(delivery),
+                token,
+                state: Some(outcome.clone()),
+                settled: false,
+            });
         }
-        unsettled.decided = decided;
-        let unsettled = *unsettled;
-        let Some(link) = session.links.get_mut(&unsettled.handle) else {
+    }
+}
+
+/// The client has settled deliveries that it received.
+fn report_settlements(session: &mut Session, disposition: &Disposition, events: &mut Events) {
+    let state = bare_state(disposition);
+    while let Some((delivery, link, token)) = session.outbound.pop(disposition) {
+        let Some(entry) = session.link(link).filter(|entry| entry.is_attached()) else {
             continue;
         };
         events.push_back(Event::Disposition {
-            link: link.id,
+            link,
             delivery: DeliveryId(delivery),
-            token: unsettled.token,
+            token,
             state: state.clone(),
-            settled: disposition.settled,
+            settled: true,
         });
-        if disposition.settled {
-            session.outbound.unsettled.remove(&delivery);
-            let id = link.id;
-            if let LinkEnd::Sending(sending) = &mut link.end {
-                sending.settled();
-                if let Some(available) = sending.newly_available() {
-                    events.push_back(Event::Credit {
-                        link: id,
-                        available,
-                    });
-                }
+        if let LinkEnd::Sending(sending) = &mut entry.end {
+            sending.settled();
+            if let Some(available) = sending.newly_available() {
+                events.push_back(Event::Credit { link, available });
             }
         }
     }
-    known
 }
 
 /// The client has forgotten deliveries that it sent.
 fn forget(session: &mut Session, disposition: &Disposition, events: &mut Events) {
-    for delivery in range(&session.inbound.unsettled, disposition) {
-        if let Some(handle) = session.inbound.unsettled.remove(&delivery)
-            && let Some(link) = session.links.get(&handle)
-        {
-            let (link, delivery) = (link.id, DeliveryId(delivery));
+    while let Some((delivery, link, ())) = session.inbound.unsettled.pop(disposition) {
+        if session.is_attached(link) {
+            let delivery = DeliveryId(delivery);
             events.push_back(Event::Forgotten { link, delivery });
         }
     }
 }
 
-/// The deliveries that are meant and known, in their order. However large the range, no more is
-/// looked at than there is.
-fn range<T>(known: &BTreeMap<SequenceNo, T>, disposition: &Disposition) -> Vec<SequenceNo> {
-    let first = disposition.first;
-    let Some(last) = disposition.last.filter(|last| *last != first) else {
-        return known
-            .contains_key(&first)
-            .then_some(first)
-            .into_iter()
-            .collect();
-    };
-    if last.since(first) < 0 {
-        return Vec::new();
-    }
-    if first <= last {
-        return known
-            .range(first..=last)
-            .map(|(delivery, _)| *delivery)
-            .collect();
-    }
-    // The numbers wrap around in between.
-    let tail = known.range(first..).map(|(delivery, _)| *delivery);
-    tail.chain(known.range(..=last).map(|(delivery, _)| *delivery))
-        .collect()
+/// The state without its texts: one frame can be about thousands of deliveries.
+fn bare_state(disposition: &Disposition) -> Option<DeliveryState> {
+    disposition.state.as_ref().map(DeliveryState::bare)
 }

@@ -52,7 +52,7 @@ impl Engine {
                 session
                     .inbound
                     .unsettled
-                    .insert(delivery.delivery.0, handle);
+                    .insert(delivery.delivery.0, id, ());
             }
             self.events.push_back(Event::Delivery(Box::new(delivery)));
         }

@@ -1,7 +1,6 @@
 //! The direction from the client.
 
-use std::collections::BTreeMap;
-
+use super::unsettled::Unsettled;
 use crate::codec::SequenceNo;
 use crate::codec::performative::condition;
 use crate::engine::fault::{Fault, Handled};
@@ -13,8 +12,8 @@ pub(in crate::engine) struct Inbound {
     window: u32,
     /// The size to which the window is reset when half of it is used.
     full_window: u32,
-    /// Deliveries that the host has to settle, and the handles they came in on.
-    pub(in crate::engine) unsettled: BTreeMap<SequenceNo, u32>,
+    /// Deliveries that the host has to settle.
+    pub(in crate::engine) unsettled: Unsettled<()>,
 }
 
 impl Inbound {
@@ -23,7 +22,7 @@ impl Inbound {
             next_incoming_id,
             window,
             full_window: window,
-            unsettled: BTreeMap::new(),
+            unsettled: Unsettled::default(),
         }
     }
 

@@ -1,9 +1,8 @@
 //! The direction to the client.
 
-use std::collections::BTreeMap;
-
+use super::unsettled::Unsettled;
 use crate::codec::SequenceNo;
-use crate::codec::performative::Flow;
+use crate::codec::performative::{Disposition, Flow};
 use crate::engine::id::LinkId;
 use crate::engine::link::Sending;
 use crate::engine::output::Output;
@@ -18,16 +17,10 @@ pub(in crate::engine) struct Outbound {
     remote_window: u32,
     /// Clients count on ids without gaps.
     next_delivery_id: SequenceNo,
-    pub(in crate::engine) unsettled: BTreeMap<SequenceNo, Unsettled>,
-}
-
-/// A delivery that the client has not settled.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::engine) struct Unsettled {
-    pub(in crate::engine) handle: u32,
-    pub(in crate::engine) token: u64,
-    /// The host has heard of an outcome, which cannot change any more.
-    pub(in crate::engine) decided: bool,
+    /// Deliveries without an outcome, with the host's tokens.
+    pub(in crate::engine) undecided: Unsettled<u64>,
+    /// Deliveries whose outcome the host has heard of; it cannot change any more.
+    pub(in crate::engine) decided: Unsettled<u64>,
 }
 
 impl Outbound {
@@ -36,7 +29,8 @@ impl Outbound {
             next_outgoing_id: FIRST_OUTGOING_ID,
             remote_window,
             next_delivery_id: SequenceNo(0),
-            unsettled: BTreeMap::new(),
+            undecided: Unsettled::default(),
+            decided: Unsettled::default(),
         }
     }
 
@@ -47,6 +41,20 @@ impl Outbound {
     /// Whether a delivery with this id has gone out, not too long ago.
     pub(in crate::engine) fn has_sent(&self, delivery: SequenceNo) -> bool {
         self.next_delivery_id.since(delivery) > 0
+    }
+
+    /// Forgets a delivery; false when it is not known.
+    pub(in crate::engine) fn remove(&mut self, delivery: SequenceNo) -> bool {
+        self.undecided.remove(delivery) || self.decided.remove(delivery)
+    }
+
+    /// Removes one of the deliveries that a disposition names, and gives its id, link and token.
+    pub(in crate::engine) fn pop(
+        &mut self,
+        disposition: &Disposition,
+    ) -> Option<(SequenceNo, LinkId, u64)> {
+        let decided = self.decided.pop(disposition);
+        decided.or_else(|| self.undecided.pop(disposition))
     }
 
     /// The client says what it has received and how much more it takes [2.5.6].
@@ -70,12 +78,7 @@ impl Outbound {
             if delivery.is_new() {
                 self.next_delivery_id = self.next_delivery_id.plus(1);
                 if delivery.tracked {
-                    let unsettled = Unsettled {
-                        handle: link.handle,
-                        token: delivery.token,
-                        decided: false,
-                    };
-                    self.unsettled.insert(delivery.id, unsettled);
+                    self.undecided.insert(delivery.id, link, delivery.token);
                 }
             }
             let done = delivery.write(link, output);

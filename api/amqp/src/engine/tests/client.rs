@@ -11,7 +11,7 @@ use crate::codec::performative::{
 };
 use crate::codec::terminus::{Source, Target, TargetArchetype};
 use crate::codec::{Decode, Encode, Reader, Role, SenderSettleMode, SequenceNo};
-use crate::engine::{Accept, Engine, EngineConfig, Event, LinkId};
+use crate::engine::{Accept, Engine, EngineConfig, Event, LinkId, Progress};
 use crate::frame::{self, FrameKind, ProtocolHeader};
 
 pub(super) struct Client {
@@ -80,6 +80,10 @@ impl Client {
 
     pub(super) fn poll(&mut self) -> Option<Event> {
         self.engine.poll(self.now, &mut self.input)
+    }
+
+    pub(super) fn poll_frame(&mut self) -> Progress {
+        self.engine.poll_frame(self.now, &mut self.input)
     }
 
     pub(super) fn events(&mut self) -> Vec<Event> {

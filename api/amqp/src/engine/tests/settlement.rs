@@ -1,10 +1,10 @@
 use bytes::Bytes;
 
-use super::client::{Client, attach, disposition, flow, transfer};
+use super::client::{Client, attach, detach, disposition, flow, transfer};
 use crate::codec::delivery_state::DeliveryState;
 use crate::codec::performative::{AmqpError, Disposition, Performative, condition};
 use crate::codec::{ReceiverSettleMode, Role, SequenceNo};
-use crate::engine::{Accept, Event, LinkId, Outgoing};
+use crate::engine::{Accept, Event, LinkId, Outgoing, Progress};
 
 fn dispositions(client: &mut Client) -> Vec<Disposition> {
     client
@@ -187,7 +187,7 @@ fn outcomes_that_mean_nothing_are_not_kept_and_answered_all_the_same() {
     client.say(0, &flow(0, 0, 10));
     client.events();
     send(&mut client, attaching.link, 5);
-    assert!(client.engine.sessions[&0].outbound.unsettled.is_empty());
+    assert!(client.engine.sessions[&0].outbound.undecided.is_empty());
     client.say(0, &disposition(Role::Receiver, 0, 2, true));
     client.say(0, &disposition(Role::Receiver, 3, 4, false));
     client.say(0, &disposition(Role::Receiver, 3, 900, false));
@@ -248,5 +248,63 @@ fn a_detached_link_forgets_its_deliveries() {
     client.engine.detach(link, None).unwrap();
     client.say(0, &disposition(Role::Receiver, 0, 2, true));
     assert!(client.events().is_empty());
-    assert!(client.engine.sessions[&0].outbound.unsettled.is_empty());
+    assert!(client.engine.sessions[&0].outbound.undecided.is_empty());
+}
+
+#[test]
+fn deliveries_of_a_detached_link_do_not_pass_to_the_next_one_under_its_handle() {
+    let mut client = Client::running();
+    let stays = client.receiver(0, 10);
+    send(&mut client, stays, 5);
+    // The first detach sweeps, the second one does not.
+    for _ in 0..2 {
+        let goes = client.receiver(1, 10);
+        send(&mut client, goes, 2);
+        client.say(0, &detach(1));
+        client.events();
+    }
+    client.receiver(1, 10);
+    client.say(0, &disposition(Role::Receiver, 5, 7, false));
+    client.say(0, &disposition(Role::Receiver, 5, 8, true));
+    assert_eq!(client.events(), []);
+}
+
+#[test]
+fn a_repeated_range_reports_each_outcome_and_each_settlement_once() {
+    let mut client = Client::running();
+    let link = client.receiver(0, 10);
+    send(&mut client, link, 3);
+    let all = |settled| disposition(Role::Receiver, 0, u32::MAX / 2, settled);
+    let no_outcome = Disposition {
+        state: None,
+        ..all(false)
+    };
+    for (frame, events) in [(no_outcome, 0), (all(false), 3), (all(true), 3)] {
+        client.say(0, &frame);
+        client.say(0, &frame);
+        assert_eq!(client.events().len(), events, "{frame:?}");
+    }
+}
+
+#[test]
+fn a_range_wraps_around_with_the_ids() {
+    let mut client = Client::running();
+    client.sender(0, 10);
+    for delivery in [u32::MAX - 1, u32::MAX, 0, 1] {
+        client.say_with(0, &transfer(0, delivery), b"x");
+    }
+    client.events();
+    client.say(0, &disposition(Role::Sender, u32::MAX, 0, true));
+    assert_eq!(client.events().len(), 2);
+}
+
+#[test]
+fn the_host_has_a_turn_after_each_frame_that_gives_no_event() {
+    let mut client = Client::running();
+    for _ in 0..2 {
+        client.say(0, &disposition(Role::Receiver, 0, 9, true));
+    }
+    for expected in [Progress::Silent, Progress::Silent, Progress::Blocked] {
+        assert_eq!(client.poll_frame(), expected);
+    }
 }

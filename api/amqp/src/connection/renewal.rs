@@ -1,0 +1,90 @@
+//! Devices that connected with the token of a policy go on with a newer one for the same scope.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use roost_edge::{Credential, Refusal, Session};
+use roost_model::Identity;
+
+use super::{Connection, Done};
+use crate::grants::{PolicyToken, Scope};
+
+/// Renewals that start together.
+const BATCH: usize = 64;
+/// How long a batch holds back the next one: a partition without a leader must not let the sessions of others expire.
+const BATCH_TIMEOUT: Duration = Duration::from_millis(100);
+
+impl Connection {
+    /// Has a new session follow the successors of the token that it connected with.
+    pub(super) fn follow_renewals(&mut self, session: Arc<Session>, token: &Arc<PolicyToken>) {
+        let (scope, identity) = (&token.scope, session.identity().clone());
+        let newest = self.grants.policy_token(scope);
+        let is_outdated = newest.is_some_and(|newest| !Arc::ptr_eq(newest, token));
+        self.renewals.insert(scope, identity, session, is_outdated);
+        self.renew_outdated(scope);
+    }
+
+    /// Ends that for a device that leaves, or has put a token of its own.
+    pub(super) fn unfollow_renewals(&mut self, identity: &Identity) {
+        if let Some(device) = self.devices.get_mut(identity)
+            && let Some(token) = device.policy_token.take()
+        {
+            self.renewals.remove(&token.scope, identity);
+        }
+    }
+
+    /// Starts a round with the scope's newest token, unless one is running.
+    pub(super) fn renew_outdated(&mut self, scope: &Scope) {
+        if let Some(token) = self.grants.policy_token(scope).cloned()
+            && let Some(sessions) = self.renewals.start_round(scope)
+        {
+            self.start_work(async move {
+                let refused = renew_all(&sessions, &token.text).await;
+                let scope = token.scope.clone();
+                Done::Renewed { scope, refused }
+            });
+        }
+    }
+
+    pub(super) fn on_renewed(&mut self, scope: &Scope, refused: &[(Identity, Refusal)]) {
+        if let Some((id, refusal)) = refused.first() {
+            let (peer, sessions) = (&self.peer, refused.len());
+            tracing::info!(
+                hub = self.hub_label(), %peer, %id, sessions,
+                "a session does not go on with the newer token: {refusal}"
+            );
+        }
+        self.renewals.finish_round(scope);
+        self.renew_outdated(scope);
+    }
+}
+
+/// Renews sessions batch by batch, and gives those that were refused.
+async fn renew_all(sessions: &[Weak<Arc<Session>>], token: &str) -> Vec<(Identity, Refusal)> {
+    let mut running = FuturesUnordered::new();
+    let mut refused = Vec::new();
+    for batch in sessions.chunks(BATCH) {
+        running.extend(batch.iter().map(|session| renew(session, token)));
+        let finished = async {
+            while let Some(refusal) = running.next().await {
+                refused.extend(refusal);
+            }
+        };
+        let _ = tokio::time::timeout(BATCH_TIMEOUT, finished).await;
+    }
+    while let Some(refusal) = running.next().await {
+        refused.extend(refusal);
+    }
+    refused
+}
+
+/// Renews a session that still follows the policy's token, and gives the refusal, if any.
+async fn renew(session: &Weak<Arc<Session>>, token: &str) -> Option<(Identity, Refusal)> {
+    let session = session.upgrade()?;
+    let renewed = session.renew(Credential::Sas(token.to_owned())).await;
+    renewed
+        .err()
+        .map(|refusal| (session.identity().clone(), refusal))
+}

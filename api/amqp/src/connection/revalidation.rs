@@ -1,0 +1,70 @@
+//! Links and tokens end when what they rest on is gone.
+
+use std::time::Instant;
+
+use roost_edge::{Refusal, TimeSlice};
+use roost_model::ErrorCode;
+
+use super::attach::find_group;
+use super::{Connection, REVALIDATION_INTERVAL};
+use crate::engine::LinkId;
+use crate::error;
+use crate::grants::ValidTokens;
+use crate::link::Kind;
+
+impl Connection {
+    /// Ends the links and drops the tokens that are no longer valid; at most once per interval.
+    pub(super) async fn revalidate_if_due(&mut self, slice: &mut TimeSlice) {
+        let now = Instant::now();
+        if now < self.last_revalidation + REVALIDATION_INTERVAL {
+            return;
+        }
+        self.grants.forget_expired(self.edge.now());
+        self.revalidate_links(slice).await;
+        // Counted from the end, so that a long pass leaves time for the client.
+        self.last_revalidation = Instant::now();
+        if !self.grants.is_empty() || !self.devices.is_empty() {
+            return;
+        }
+        if std::mem::take(&mut self.by_password) {
+            let expired = Refusal::new(ErrorCode::IotHubUnauthorized, "the password has expired");
+            self.close(error::error(&expired));
+        } else {
+            self.unproven_since.get_or_insert(now);
+        }
+    }
+
+    /// Ends the service links whose authorization or consumer group is gone.
+    async fn revalidate_links(&mut self, slice: &mut TimeSlice) {
+        let granted = self.links.iter().filter(|(_, link)| link.grant.is_some());
+        let granted: Vec<LinkId> = granted.map(|(id, _)| *id).collect();
+        let mut valid = ValidTokens::default();
+        let (mut ended, mut first_refusal) = (0_usize, None);
+        for id in granted {
+            let began = Instant::now();
+            if let Err(refusal) = self.revalidate_link(id, &mut valid) {
+                self.end_link(id, &refusal);
+                ended += 1;
+                first_refusal.get_or_insert(refusal);
+            }
+            slice.spend(began.elapsed()).await;
+        }
+        if let Some(refusal) = first_refusal {
+            let peer = &self.peer;
+            tracing::info!(hub = self.hub_label(), %peer, links = ended, "link ended: {refusal}");
+        }
+    }
+
+    fn revalidate_link(&mut self, id: LinkId, valid: &mut ValidTokens) -> Result<(), Refusal> {
+        let Some(link) = self.links.get_mut(&id) else {
+            return Ok(());
+        };
+        if let Some(grant) = &mut link.grant {
+            self.grants.revalidate(&self.edge, grant, valid)?;
+        }
+        if let Kind::Events(reader) = &link.kind {
+            find_group(self.edge.client(), &reader.group)?;
+        }
+        Ok(())
+    }
+}
