@@ -10,13 +10,17 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from statistics import median
 
 sys.path.insert(0, str(Path(__file__).with_name("side_by_side")))
-from processes import resident_bytes  # noqa: E402
+from processes import cpu_seconds, resident_bytes  # noqa: E402
 from systems import Roost  # noqa: E402
 
 EVENT_BYTES = 64_000
 LOAD_SECONDS = 5
+ROUNDS = 3
+# Share of a core that three nodes use at most once their compactions are over.
+AT_REST = 0.1
 
 
 class Bench:
@@ -41,6 +45,14 @@ class Bench:
             sent = self.publish("-c", "64", "--size", str(EVENT_BYTES), "--seconds", "2")
             size -= sent["acked_in_all"] * EVENT_BYTES
 
+    def until_at_rest(self) -> None:
+        os.sync()
+        while True:
+            before = cpu_seconds(self.hub.pids())
+            time.sleep(1)
+            if cpu_seconds(self.hub.pids()) - before < AT_REST:
+                return
+
     def p99(self) -> float:
         """Milliseconds until PUBACK, at 500 messages a second."""
         return self.publish("-w", "1000", "--rate", "500", "--seconds", str(LOAD_SECONDS))["p99_us"] / 1000
@@ -49,7 +61,11 @@ class Bench:
         quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
         return subprocess.Popen([self.hub.binary, "backup", self.file, *words], **quiet)
 
-    def p99_beside(self, *words: str) -> float:
+    def p99_beside(self, words: list[str] | None) -> float:
+        """Beside a backup with these options, or beside nothing."""
+        self.until_at_rest()
+        if words is None:
+            return self.p99()
         backup = self.start_backup(*words)
         p99 = self.p99()
         if backup.poll() is not None:
@@ -57,6 +73,20 @@ class Bench:
         backup.terminate()
         backup.wait()
         return p99
+
+    def compare_latencies(self) -> None:
+        cases = {
+            "nothing": None,
+            "`roost backup --rate 16MiB`": ["--rate", "16MiB"],
+            "`roost backup --rate 64MiB`": ["--rate", "64MiB"],
+            "`roost backup`": [],
+        }
+        rounds = [[self.p99_beside(words) for words in cases.values()] for _ in range(ROUNDS)]
+        usual = median(results[0] for results in rounds)
+        print("| beside | p99 of PUBACK, ms | least to most | × |\n| --- | ---: | ---: | ---: |")
+        for case, p99s in zip(cases, zip(*rounds)):
+            print(f"| {case} | {median(p99s):.1f} | {min(p99s):.1f} to {max(p99s):.1f} | {median(p99s) / usual:.1f} |")
+        print(flush=True)
 
     def back_up(self) -> int:
         """Gives the most by which a node's memory has grown."""
@@ -99,10 +129,8 @@ class Bench:
         return result
 
     def measure(self) -> None:
-        print("| beside | p99 of PUBACK |\n| --- | ---: |")
-        print(f"| a backup without a limit | {self.p99_beside():.1f} ms |", flush=True)
-        print(f"| `--rate 32MiB` | {self.p99_beside('--rate', '32MiB'):.1f} ms |", flush=True)
-        print(f"| nothing | {self.p99():.1f} ms |\n", flush=True)
+        self.compare_latencies()
+        self.until_at_rest()
         print("| what | time | MB/s |\n| --- | ---: | ---: |")
         growth = self.timed("`roost backup`", self.back_up)
         self.timed("`cp` of the backup, and `sync`", self.copy)

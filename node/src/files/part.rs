@@ -4,10 +4,14 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
 
+use rustix::fs::{Advice, fadvise};
+
 use super::{Access, beside, create, rename_durably};
 
 /// A file is synced after so many bytes: gigabytes at once would hold up the fsyncs of a node on the same disk.
 const SYNC_STEP: usize = 8 << 20;
+/// Between two syncs, writeback is started in steps of this, without waiting for it.
+const WRITEBACK_STEP: usize = 256 << 10;
 
 /// `TARGET.part`, readable by its owner only. Dropping it removes the file, which may hold keys.
 #[derive(Debug)]
@@ -58,6 +62,11 @@ impl Write for SyncedWriter {
             self.flush()?;
         }
         let written = self.file.write(bytes)?;
+        if self.unsynced % WRITEBACK_STEP + written >= WRITEBACK_STEP {
+            // Linux starts to write the dirty pages, and leaves the cache of the clean ones to the node. It is only
+            // advice: the next sync reports errors.
+            let _ = fadvise(&self.file, 0, None, Advice::DontNeed);
+        }
         self.unsynced += written;
         Ok(written)
     }
