@@ -8,6 +8,7 @@ mod registry;
 mod telemetry;
 
 use clap::ValueEnum;
+use tokio::task::block_in_place;
 
 use super::fleet::Fleet;
 use super::node::Node;
@@ -52,6 +53,12 @@ pub(crate) enum Kind {
     Message,
     /// An AMQP connection of 1,000 devices.
     Gateway,
+    /// An AMQP connection with 16,000 tokens of a policy, and as many links.
+    Tokens,
+    /// A gateway of 1,000 devices that renews its token 1,000 times.
+    Renewal,
+    /// 10,000 links that attach and detach beside 20,000 unsettled deliveries.
+    Detach,
     /// A device with a chain of ten certificates.
     Certificates,
 }
@@ -78,6 +85,9 @@ impl Kind {
             Self::Report => "twin over MQTT",
             Self::Message => "AMQP message",
             Self::Gateway => "devices on an AMQP connection",
+            Self::Tokens => "tokens on an AMQP connection",
+            Self::Renewal => "renewal of a gateway's token",
+            Self::Detach => "detach beside unsettled deliveries",
             Self::Certificates => "chain of certificates",
         }
     }
@@ -119,6 +129,9 @@ impl Kind {
             Self::Report => Box::new(mqtt::report(node, size).await?),
             Self::Message => Box::new(telemetry::message(node, size).await?),
             Self::Gateway => Box::new(amqp::gateway(node, size)),
+            Self::Tokens => Box::new(amqp::tokens(node, size)),
+            Self::Renewal => Box::new(block_in_place(|| amqp::renewal(node, size))?),
+            Self::Detach => Box::new(block_in_place(|| amqp::detach(node, size))?),
             Self::Certificates => Box::new(certificates::connect(node, size).await?),
         };
         Ok(request)

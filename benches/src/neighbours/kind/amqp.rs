@@ -1,64 +1,107 @@
-//! A field gateway: many devices on one AMQP connection.
+//! A field gateway: many devices, tokens and links on one AMQP connection.
 
+mod batches;
+
+use std::fmt;
+
+use bytes::Bytes;
 use futures::future::BoxFuture;
-use roost_amqp::codec::Role;
-use roost_amqp::codec::performative::Performative;
-use roost_chaos::harness::amqp::{Peer, frames};
+use roost_amqp::codec::Encode as _;
+use roost_amqp::codec::message::{Message, Properties};
+use roost_chaos::harness::amqp::frames;
+use roost_chaos::harness::from_now;
 use tokio::task::block_in_place;
 
+use self::batches::{attach_senders, detach_links, put_tokens, receive_unsettled, send_copies};
 use crate::neighbours::fleet::name;
-use crate::neighbours::node::Node;
+use crate::neighbours::node::{Node, PATIENCE};
 use crate::neighbours::request::{Request, Size};
 
 const DEVICES: usize = 1_000;
-/// Links that are asked for at once.
-const AT_ONCE: usize = 100;
-/// The link of the first device; those before it belong to `$cbs`.
+const TOKENS: usize = 16_000;
+const RENEWALS: usize = 1_000;
+const DETACHES: usize = 10_000;
+/// Messages that each device leaves unsettled.
+const UNSETTLED: u32 = 20;
+/// A peer's link from `$cbs`.
+const CBS_ANSWERS: u32 = 1;
+/// The first free handle; those before it belong to `$cbs`.
 const FIRST: u32 = 10;
+const COMMANDS: &str = "/messages/devicebound";
+
+/// A request that blocks its thread.
+struct Blocking<F>(F);
+
+impl<F> fmt::Debug for Blocking<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Blocking")
+    }
+}
+
+impl<F: FnMut() -> anyhow::Result<()> + Send> Request for Blocking<F> {
+    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+        Box::pin(async { block_in_place(&mut self.0) })
+    }
+}
 
 /// A new connection on which each device gets its link for telemetry.
-#[derive(Debug)]
-pub(super) struct Gateway {
-    node: Node,
-    addresses: Vec<String>,
+pub(super) fn gateway(node: &Node, size: Size) -> impl Request + use<> {
+    let (node, addresses) = (node.clone(), device_addresses(size, "events"));
+    Blocking(move || attach_senders(&mut node.peer()?, FIRST, &addresses))
 }
 
-pub(super) fn gateway(node: &Node, size: Size) -> Gateway {
-    let address = |number| format!("/devices/{}/messages/events", name(number));
-    Gateway {
-        node: node.clone(),
-        addresses: (0..size.of(DEVICES)).map(address).collect(),
-    }
+/// A new connection with many tokens, and as many links that only the oldest token is for.
+pub(super) fn tokens(node: &Node, size: Size) -> impl Request + use<> {
+    let request = |number| token_request(node, &[&format!("%{number:0100}")]);
+    let requests: Vec<Bytes> = (0..size.of(TOKENS)).map(request).collect();
+    let (node, addresses) = (node.clone(), vec![COMMANDS.to_owned(); requests.len()]);
+    Blocking(move || {
+        let mut peer = node.peer()?;
+        put_tokens(&mut peer, &requests)?;
+        attach_senders(&mut peer, FIRST, &addresses)
+    })
 }
 
-fn attach(peer: &mut Peer, first: u32, addresses: &[String]) -> anyhow::Result<()> {
-    for (handle, address) in (first..).zip(addresses) {
-        let attach = frames::attach(handle, Role::Sender, address);
-        peer.wire.queue_frame(0, &attach, &[]);
-    }
-    peer.wire.flush()?;
-    for _ in addresses {
-        peer.await_said("credit", |said| match &said.performative {
-            Performative::Flow(flow) => flow.handle.is_some_and(|handle| handle >= first),
-            _ => false,
-        })?;
-    }
-    Ok(())
+/// The token with which all devices of a connection have attached, put again and again; blocks.
+pub(super) fn renewal(node: &Node, size: Size) -> anyhow::Result<impl Request + use<>> {
+    let mut peer = node.peer()?;
+    attach_senders(&mut peer, FIRST, &device_addresses(size, "events"))?;
+    // A long run takes more answers than a peer has credit for at first.
+    peer.say(&frames::credit(CBS_ANSWERS, 0, u32::MAX))?;
+    let requests = vec![token_request(node, &[]); size.of(RENEWALS)];
+    Ok(Blocking(move || put_tokens(&mut peer, &requests)))
 }
 
-impl Gateway {
-    fn connect(&self) -> anyhow::Result<()> {
-        let mut peer = self.node.peer()?;
-        let firsts = (FIRST..).step_by(AT_ONCE);
-        for (first, part) in firsts.zip(self.addresses.chunks(AT_ONCE)) {
-            attach(&mut peer, first, part)?;
-        }
-        Ok(())
-    }
+/// Links that attach and detach in a session whose devices settle nothing; blocks.
+pub(super) fn detach(node: &Node, size: Size) -> anyhow::Result<impl Request + use<>> {
+    let queues = device_addresses(size, "devicebound");
+    let commands: Vec<Bytes> = queues.iter().map(|queue| command(queue)).collect();
+    send_copies(&mut node.peer()?, FIRST, COMMANDS, &commands, UNSETTLED)?;
+    let mut peer = node.peer()?;
+    receive_unsettled(&mut peer, FIRST, &queues, UNSETTLED)?;
+    let addresses = vec![COMMANDS.to_owned(); size.of(DETACHES)];
+    let first = FIRST + u32::try_from(queues.len())?;
+    let handles: Vec<u32> = (first..).take(addresses.len()).collect();
+    Ok(Blocking(move || {
+        attach_senders(&mut peer, first, &addresses)?;
+        detach_links(&mut peer, &handles)
+    }))
 }
 
-impl Request for Gateway {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
-        Box::pin(async { block_in_place(|| self.connect()) })
-    }
+fn device_addresses(size: Size, messages: &str) -> Vec<String> {
+    let address = |number| format!("/devices/{}/messages/{messages}", name(number));
+    (0..size.of(DEVICES)).map(address).collect()
+}
+
+fn token_request(node: &Node, resource: &[&str]) -> Bytes {
+    frames::put_token(0, &node.owner.token(resource, from_now(PATIENCE * 12)))
+}
+
+fn command(queue: &str) -> Bytes {
+    let mut message = Message::data("unsettled");
+    message.properties = Some(Properties {
+        to: Some(queue.to_owned()),
+        ..Properties::default()
+    });
+    message.to_bytes()
 }
