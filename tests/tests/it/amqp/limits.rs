@@ -168,3 +168,29 @@ async fn who_asks_and_never_listens_is_not_listened_to_any_more() {
     ask_without_listening(&mut peer);
     witness.ends_unharmed().await;
 }
+
+#[tokio::test]
+async fn sixteen_links_wait_for_a_device_and_one_more_is_refused() {
+    let device = TestDevice::create("amqp-waiting").await;
+    let mut peer = RawAmqp::open(node(0));
+    assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
+    // One read brings them all, before the device has its session.
+    for handle in 10..=26 {
+        let attach = frames::attach(handle, Role::Sender, &telemetry_of(&device));
+        peer.wire.queue_frame(0, &attach, &[]);
+    }
+    peer.wire.flush().unwrap();
+    assert_farewell(
+        &mut peer,
+        "one more",
+        "detach",
+        "amqp:resource-limit-exceeded",
+    );
+    for _ in 10..25 {
+        assert_farewell(&mut peer, "an older link", "detach", "amqp:link:stolen");
+    }
+    assert_eq!(
+        peer.send(25, 0, &message(1)).unwrap(),
+        DeliveryState::Accepted
+    );
+}

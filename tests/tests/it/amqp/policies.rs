@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use roost_amqp::codec::Role;
+use roost_amqp::codec::delivery_state::DeliveryState;
+use roost_amqp::codec::message::Message;
+use roost_amqp::codec::{Encode as _, Role};
 use roost_chaos::harness::amqp::{Peer, frames};
 use roost_chaos::harness::{ServiceClient, from_now};
 
@@ -78,4 +80,41 @@ async fn a_policy_connects_all_devices_and_they_go_on_when_its_token_is_renewed(
     assert_eq!(stays.wait_for_events(2).await.len(), 2);
     let state = owner(0).device(&stays.id).await.unwrap();
     assert_eq!(state["connectionState"], "Connected");
+}
+
+#[tokio::test]
+async fn devices_go_on_with_the_last_of_many_tokens_even_if_they_were_still_connecting() {
+    let [_, policy] = policies();
+    let attach = async |handle, name| {
+        let device = TestDevice::create(name).await;
+        frames::attach(handle, Role::Sender, &telemetry_of(&device))
+    };
+    let early = attach(10, "amqp-burst-early").await;
+    let late = attach(11, "amqp-burst-late").await;
+    let goes = attach(10, "amqp-burst-goes").await;
+
+    let mut peer = RawAmqp::open(node(1));
+    put(&mut peer, &policy, &["devices"], SHORT);
+    peer.attached(&early).unwrap();
+    peer.wire.queue_frame(0, &late, &[]);
+    for lifetime in [SHORT, SHORT, SHORT, LONG] {
+        let token = policy.token(&["devices"], from_now(lifetime));
+        peer.queue_message(0, 0, &frames::put_token(0, &token));
+    }
+    peer.wire.flush().unwrap();
+
+    // Its token outlasts the short ones.
+    let mut control = RawAmqp::open(node(1));
+    put(
+        &mut control,
+        &policy,
+        &["devices"],
+        SHORT + Duration::from_secs(2),
+    );
+    control.attached(&goes).unwrap();
+    assert_farewell(&mut control, "not renewed", "detach", UNAUTHORIZED);
+    for link in [early, late] {
+        let outcome = peer.send(link.handle, 0, &Message::data("here").to_bytes());
+        assert_eq!(outcome.unwrap(), DeliveryState::Accepted);
+    }
 }
