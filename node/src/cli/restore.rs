@@ -9,6 +9,7 @@ use clap::{ArgGroup, Args};
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
 use roost_model::{DeviceId, Twin, UnitId, identity_key};
+use roost_partition::fork_twin;
 
 use crate::backup::{Found, InputArgs};
 use crate::clock;
@@ -137,7 +138,7 @@ impl RestoreArgs {
         Ok(())
     }
 
-    /// The wanted devices, each before its modules.
+    /// The wanted devices, each before its modules. Their twins' versions jump, as the devices may have seen later ones.
     fn find_devices(&self) -> anyhow::Result<Vec<ExportedIdentity>> {
         let mut wanted = Vec::new();
         self.input.read(|found| {
@@ -164,6 +165,10 @@ impl RestoreArgs {
                     .entry(identity_key(&identity))
                     .and_modify(|found| found.twin = twin);
             }
+        }
+        let now = clock::after(Duration::ZERO);
+        for found in identities.values_mut() {
+            found.twin = Twin::new(fork_twin(&found.twin, now).into())?;
         }
         Ok(identities.into_values().collect())
     }

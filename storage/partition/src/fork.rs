@@ -9,10 +9,15 @@
 //! | entity tags | an old `If-Match` could fit other content |
 //! | versions of twins | a device would ignore desired properties whose version it has seen |
 //! | connection epochs | readers of connection events would take new ones for outdated |
+//!
+//! A copy knows nothing of forks that came after it, such as a rescue after a backup. Only time orders them, so a
+//! counter jumps at least to a floor that rises with the clock, faster than the counter does in use.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
-use roost_model::{BatchHeader, DetachReason, PartitionId, Timestamp};
+use roost_model::{BatchHeader, DetachReason, PartitionId, SequenceNumber, Timestamp, Twin};
 
 use crate::error::PartitionError;
 use crate::position::Position;
@@ -21,10 +26,34 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
 use crate::table::{self, EVENT, IDENTITY, INDEX, PARTITION, SESSION, TWIN, event, membership};
 
-/// By how much a partition's counters jump: the most that one batch of events can span.
-const JUMP: u32 = u32::MAX;
-/// By how much versions of twins jump; it leaves room for clients that keep them in 32 bits.
-const TWIN_JUMP: u64 = 1_000_000;
+/// When all floors were zero: 2025-01-01.
+const ORIGIN: Timestamp = Timestamp::from_secs(1_735_689_600);
+/// For how long floors rise: 63 years. Whatever a clock says, those of twins fit the signed 32 bits of SDKs, and the
+/// others the 53 bits of JavaScript.
+const HORIZON: Duration = Duration::from_secs(2_000_000_000);
+
+const PARTITION_JUMP: Jump = Jump {
+    least: u32::MAX as u64,
+    floor_per_second: 100_000,
+};
+const TWIN_JUMP: Jump = Jump {
+    least: 1_000_000,
+    floor_per_second: 1,
+};
+
+/// How far a kind of counter jumps.
+struct Jump {
+    /// The distance for a counter that is near its floor or above it, as when the clock is behind.
+    least: u64,
+    floor_per_second: u64,
+}
+
+impl Jump {
+    fn raise(&self, counter: u64, at: Timestamp) -> u64 {
+        let floor = at.since(ORIGIN).min(HORIZON).as_secs() * self.floor_per_second;
+        counter.saturating_add(self.least).max(floor)
+    }
+}
 
 /// Makes the stored copy of a group that is not open the beginning of a new history: its counters jump, its sessions
 /// end `at` without their wills, and `members` is its membership. Gives the position at which it then stands.
@@ -42,12 +71,14 @@ pub fn fork(
 ) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
     end_sessions(&rows, at)?;
-    raise_twin_versions(&rows)?;
+    raise_twin_versions(&rows, at)?;
     let mut row = PartitionRow::read(&rows, id)?;
     let mut batch = Batch::default();
-    skip_event_numbers(&rows, &mut row, &mut batch);
-    row.last_etag.0 += u64::from(JUMP);
-    row.last_epoch.0 += u64::from(JUMP);
+    let next = SequenceNumber(PARTITION_JUMP.raise(row.next.get(), at));
+    skip_event_numbers(&rows, &mut row, next, &mut batch);
+    for counter in [&mut row.last_etag.0, &mut row.last_epoch.0] {
+        *counter = PARTITION_JUMP.raise(*counter, at);
+    }
     let position = Position {
         index: row.position.map_or(0, |last| last.index) + 1,
         term: row.position.map_or(0, |last| last.term) + 1,
@@ -61,6 +92,11 @@ pub fn fork(
     batch.put(PARTITION, &prefix.key(&partition_row::TAIL), &row.encode());
     store.write(batch)?;
     Ok(position)
+}
+
+/// The bytes of a twin after a [`fork`] at that time.
+pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
+    twin.with_versions_raised(|version| TWIN_JUMP.raise(version, at))
 }
 
 fn end_sessions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
@@ -80,14 +116,11 @@ fn end_sessions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
 }
 
 /// Also of twins that have no row: the old cluster may have changed them.
-fn raise_twin_versions(rows: &Rows) -> Result<(), PartitionError> {
+fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
     for identity in rows.scan_from(IDENTITY, &[]) {
         let (tail, _) = identity?;
         let twin = rows.get(TWIN, &tail)?.map(table::twin::decode);
-        let raised = twin
-            .transpose()?
-            .unwrap_or_default()
-            .with_versions_raised(TWIN_JUMP);
+        let raised = fork_twin(&twin.transpose()?.unwrap_or_default(), at);
         let mut batch = Batch::default();
         batch.put(TWIN, &rows.prefix.key(&tail), &raised);
         rows.store.write(batch)?;
@@ -95,24 +128,43 @@ fn raise_twin_versions(rows: &Rows) -> Result<(), PartitionError> {
     Ok(())
 }
 
-/// The gap has the date of the last event, so that retention drops both together.
-fn skip_event_numbers(rows: &Rows, row: &mut PartitionRow, batch: &mut Batch) {
-    let gap = BatchHeader::new(row.next, row.last_enqueued_at, JUMP);
+/// Fills the stream up to `next` with gaps, each as long as a batch can be. They have the date of the last event, so
+/// that retention drops them with it.
+fn skip_event_numbers(
+    rows: &Rows,
+    row: &mut PartitionRow,
+    next: SequenceNumber,
+    batch: &mut Batch,
+) {
     let end = Mark {
-        sequence: gap.next_sequence(),
+        sequence: next,
         bytes: row.appended_bytes,
     };
     if row.begin == row.next {
-        row.begin = end.sequence;
+        (row.begin, row.next) = (next, next);
     } else {
         let key = |tail: &[u8]| rows.prefix.key(tail);
-        batch.put(
-            EVENT,
-            &key(&event::tail(row.next)),
-            &event::encode(&gap, &[]),
-        );
-        batch.put(PARTITION, &key(&mark::tail(end.sequence)), &end.encode());
+        while row.next < next {
+            let count = u32::try_from(next.get() - row.next.get()).unwrap_or(u32::MAX);
+            let gap = BatchHeader::new(row.next, row.last_enqueued_at, count);
+            let value = event::encode(&gap, &[]);
+            batch.put(EVENT, &key(&event::tail(row.next)), &value);
+            row.next = gap.next_sequence();
+        }
+        batch.put(PARTITION, &key(&mark::tail(next)), &end.encode());
     }
-    row.next = end.sequence;
     (row.sessions_written_at, row.sessions_written_bytes) = (end.sequence, end.bytes);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_clock_takes_counters_out_of_the_range_of_clients() {
+        let latest = Timestamp(u64::MAX);
+        assert!(TWIN_JUMP.raise(1, latest) < 1 << 31);
+        assert!(PARTITION_JUMP.raise(1, latest) < 1 << 53);
+        assert_eq!(TWIN_JUMP.raise(5, Timestamp::NEVER), 1_000_005);
+    }
 }

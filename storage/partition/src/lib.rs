@@ -69,7 +69,7 @@ pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
 pub use export::Export;
 pub use flusher::Flusher;
-pub use fork::fork;
+pub use fork::{fork, fork_twin};
 pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;

@@ -89,8 +89,8 @@ impl Twin {
         self.0.as_ref()
     }
 
-    /// The bytes of the same twin, with its entity tag and each of its versions higher by `step`.
-    pub fn with_versions_raised(&self, step: u64) -> Vec<u8> {
+    /// The bytes of the same twin, with `raise` applied to its entity tag and to each of its versions.
+    pub fn with_versions_raised(&self, raise: impl Fn(u64) -> u64) -> Vec<u8> {
         let twin = self.view();
         let counters = [
             twin.etag.0,
@@ -99,10 +99,7 @@ impl Twin {
             twin.reported_version,
         ];
         let mut out = Vec::new();
-        put_counters(
-            &mut out,
-            counters.map(|counter| counter.saturating_add(step)),
-        );
+        put_counters(&mut out, counters.map(raise));
         for section in TwinSection::ALL.map(|section| twin.section(section)) {
             put_head(&mut out, OBJECT, section.stamp);
             // It was read behind a length of this size.

@@ -115,6 +115,37 @@ fn versions_and_tags_of_the_lost_hub_are_not_given_out_again() {
     }
 }
 
+#[test]
+fn a_later_fork_of_an_old_copy_passes_the_forks_that_it_knows_nothing_of() {
+    let day = |day| Timestamp::parse_iso(&format!("2025-02-{day}T00:00:00Z")).unwrap();
+    let counters = |replica: &Replica| {
+        let (row, twin) = (replica.reader().row(), replica.reader().twin(&id("dev")));
+        let version = twin.unwrap().view().desired_version;
+        [row.next.get(), row.last_etag.0, row.last_epoch.0, version]
+    };
+    let mut old = four_events();
+    old.now = day(10);
+    let mut lost = restored(&mut old, |_, _| {});
+    lost.now = day(25);
+    let mut lost = restored(&mut lost, |_, _| {});
+    lost.create("other");
+    lost.attach("dev");
+    lost.say("dev", "lost");
+    lost.desire("dev", r#"{"lost":1}"#);
+
+    old.now = day(26);
+    let mut target = restored(&mut old, |_, _| {});
+    for (new, seen) in counters(&target).into_iter().zip(counters(&lost)) {
+        assert!(new > seen, "{new} after {seen}");
+    }
+    let (checkpoint, end) = (lost.reader().bounds().next, target.reader().bounds().next);
+    target.attach("dev");
+    target.say("dev", "new");
+    let found = target.reader().events(checkpoint, 10, usize::MAX).unwrap();
+    assert_eq!(found[0].header.base_sequence, end);
+    assert_eq!(target.bodies(), ["0", "1", "2", "3", "new"]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
