@@ -139,3 +139,21 @@ impl fmt::Display for Backup {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use roost_model::codec;
+
+    use super::*;
+
+    #[test]
+    fn a_hub_record_of_a_later_version_asks_for_its_release() {
+        let frame = Frame {
+            kind: Kind::Hub,
+            partition: PartitionId(0),
+            payload: codec::encode(u8::MAX, &0_u8).into(),
+        };
+        let told = Contents::default().add(frame).unwrap_err().to_string();
+        assert_eq!(told, "its hub is of a later release: use that release");
+    }
+}

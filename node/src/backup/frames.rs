@@ -48,8 +48,11 @@ pub(super) enum FrameError {
         "it is no backup of Roost; unpack it if it is compressed, and give a file of `roost export` to `roost import`"
     )]
     Foreign,
-    #[error("it has format {0}, of a later release: use that release")]
-    LaterFormat(u8),
+    /// No checksum covers the format's byte.
+    #[error(
+        "it has the unknown format {0}: it is of a later release, or damaged; use that release, or take another backup"
+    )]
+    UnknownFormat(u8),
     #[error("it is cut off behind byte {0}; take another backup")]
     CutOff(u64),
     #[error("it is damaged behind byte {0}; take another backup")]
@@ -106,11 +109,11 @@ impl<R: Read> FrameReader<R> {
             sound: 0,
         };
         let [magic @ .., format] = reader.read_array::<{ MAGIC.len() + 1 }>()?;
-        if magic != *MAGIC || format == 0 {
+        if magic != *MAGIC {
             return Err(FrameError::Foreign);
         }
-        if format > FORMAT {
-            return Err(FrameError::LaterFormat(format));
+        if format != FORMAT {
+            return Err(FrameError::UnknownFormat(format));
         }
         reader.sound = MAGIC.len() as u64 + 1;
         Ok(reader)
@@ -248,11 +251,13 @@ mod tests {
     }
 
     #[test]
-    fn a_later_format_is_told_from_another_kind_of_file() {
-        assert!(matches!(
-            read(b"roost-backup\n\x02"),
-            Err(FrameError::LaterFormat(2))
-        ));
+    fn an_unknown_format_has_two_causes_and_is_told_from_another_kind_of_file() {
+        for bit in 0..8 {
+            let mut changed = written();
+            changed[MAGIC.len()] ^= 1 << bit;
+            let told = read(&changed).unwrap_err().to_string();
+            assert!(told.contains("of a later release, or damaged"), "{told}");
+        }
         assert!(matches!(
             read(br#"{"id":"thermostat-1"}"#),
             Err(FrameError::Foreign)
