@@ -76,9 +76,18 @@ impl Operator {
     /// # Errors
     /// As for [`Operator::join`].
     pub async fn run_locally(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let output = self.pipe(arguments, Stdio::null()).await?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
+    }
+
+    /// Runs a command as it is given, with this standard input, and returns the bytes of its output.
+    ///
+    /// # Errors
+    /// As for [`Operator::join`].
+    pub async fn pipe(&self, arguments: &[&str], input: Stdio) -> anyhow::Result<Vec<u8>> {
         let output = Command::new(&self.binary)
             .args(arguments)
-            .stdin(Stdio::null())
+            .stdin(input)
             .env("ROOST_CONNECTION_STRING", &self.connection_string)
             .env("ROOST_CA", &self.ca)
             .output()
@@ -92,6 +101,6 @@ impl Operator {
                 output.status
             );
         }
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        Ok(output.stdout)
     }
 }

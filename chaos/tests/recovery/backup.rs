@@ -1,9 +1,13 @@
-use std::fs;
+use std::fs::{self, File};
 use std::path::Path;
+use std::process::Stdio;
 
+use anyhow::Context;
+use reqwest::Method;
 use roost_chaos::harness::until;
+use serde_json::{Value, json};
 
-use crate::hub::{Hub, PARTITIONS, PATIENCE, device};
+use crate::hub::{Hub, PARTITIONS, PATIENCE, device, get};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nodes()
@@ -63,6 +67,55 @@ async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nod
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow::Result<()> {
+    let mut hub = Hub::new("two-hubs", 1).await?;
+    let [first, second, config] =
+        ["first.backup", "second.backup", "node-1.toml"].map(|name| hub.file(name));
+    let owner = hub.create_second_hub().await?;
+    let service = hub.fleet.service_as(1, &owner)?;
+    let namesake = [service.create_device(&"lamp-0".parse()?).await?];
+    hub.send_from(&namesake, 1, b"kept").await?;
+    let before = hub.contents(1).await?;
+
+    // One backup goes through standard output and standard input.
+    let (operator, via) = (
+        hub.fleet.operator(1),
+        hub.fleet.mqtt_address(1).ip().to_string(),
+    );
+    let piped = ["backup", "-", "--via", &via];
+    fs::write(&first, operator.pipe(&piped, Stdio::null()).await?)?;
+    let of_second = operator.clone().with_connection_string(&owner);
+    of_second.run(&["backup", &second]).await?;
+    hub.fleet.kill(1)?;
+    hub.fleet.erase(1)?;
+
+    let twice = ["restore", &first, &first, "--config", &config];
+    hub.refuses(&twice, "has the name or alias fleet.example.com")
+        .await?;
+    let left = fs::read_dir(hub.fleet.data(1))?.count();
+    assert_eq!(left, 1, "only the lock file");
+    let both = ["restore", &second, "-", "--config", &config];
+    operator.pipe(&both, File::open(&first)?.into()).await?;
+    hub.fleet.start(1, [1])?;
+    hub.until_ready(1).await?;
+
+    // Neither the old cluster key nor an owner has rights over the cluster.
+    let old = hub.cluster_operator(1);
+    let recover = ["policy", "recover", "--cluster", "--config", &config];
+    hub.cluster_key = Some(hub.roost(&recover).await?.trim().to_owned());
+    hub.until_whole(1..=1).await?;
+    for refused in [old, operator, of_second] {
+        assert!(refused.verify().await.is_err());
+    }
+    hub.shows(1, &before).await?;
+    hub.send_from(&namesake, 1, b"new").await?;
+    let events = hub.fleet.service_as(1, &owner)?.events(0, 0).await?;
+    assert_eq!(events.len(), 2);
+    assert_eq!(events[0].body()?, b"kept");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_goes_on_when_its_node_is_killed() -> anyhow::Result<()> {
     let mut hub = Hub::new("resumed", 1).await?;
     // More than sockets hold, so that the kill cuts an answer short.
@@ -106,6 +159,18 @@ async fn a_deleted_device_comes_back_alone() -> anyhow::Result<()> {
     );
     let before = device(&owner, 1).await?;
     operator.run(&["backup", &file]).await?;
+    // The module's twin was never written before the backup.
+    let version = |twin: Value| {
+        twin["properties"]["desired"]["$version"]
+            .as_u64()
+            .context("no $version")
+    };
+    let later = json!({"properties": {"desired": {"tür": "later"}}});
+    let mut seen = Vec::new();
+    for path in ["/twins/lamp-1", "/twins/lamp-1/modules/dimmer"] {
+        let twin = owner.call(Method::PATCH, path, Some(&later)).await?;
+        seen.push((path, version(twin)?));
+    }
     for id in ["lamp-1", "lamp-10"] {
         operator.run(&["device", "delete", id]).await?;
     }
@@ -116,6 +181,9 @@ async fn a_deleted_device_comes_back_alone() -> anyhow::Result<()> {
         .await?;
     assert_eq!(device(&owner, 1).await?, before);
     assert!(device(&owner, 10).await.is_err());
+    for (path, seen) in seen {
+        assert!(version(get(&owner, path).await?)? > seen, "{path}");
+    }
     Ok(())
 }
 
@@ -154,7 +222,7 @@ async fn what_cannot_be_restored_is_named_and_leaves_nothing_behind() -> anyhow:
         (encrypted[..encrypted.len() - 1].to_vec(), "cut off"),
         (flipped(&whole, whole.len() - 100), "damaged"),
         (flipped(&encrypted, encrypted.len() - 100), "damaged"),
-        (flipped(&whole, 13), "later release"),
+        (flipped(&whole, 13), "later release, or damaged"),
     ] {
         fs::write(&bad, bytes)?;
         hub.refuses(

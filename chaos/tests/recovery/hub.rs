@@ -1,14 +1,16 @@
 //! A hub that holds some of everything, and what clients see of it.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
 use reqwest::Method;
+use reqwest::header::ETAG;
 use roost_chaos::harness::{
-    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Operator, Patience, ServiceClient,
+    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Operator, Patience, Place, ServiceClient,
+    until,
 };
 use roost_model::DeviceId;
 use roost_mqtt::client::{Client, QoS};
@@ -28,7 +30,7 @@ pub(crate) struct Hub {
     /// `lamp-0` and on.
     pub(crate) devices: Vec<DeviceCredential>,
     /// The connection string of the cluster key, once there is one.
-    cluster_key: Option<String>,
+    pub(crate) cluster_key: Option<String>,
     _turn: MutexGuard<'static, ()>,
 }
 
@@ -43,7 +45,7 @@ impl Hub {
             most: 9,
             partitions: PARTITIONS,
             events: &[],
-            limits: "",
+            limits: "feedback_batch_seconds = 1",
             retention: EVERYTHING,
             logs: Logs::Usual,
         })?;
@@ -99,6 +101,18 @@ impl Hub {
         let created: Value = serde_json::from_str(&self.cluster_operator(1).run(&create).await?)?;
         let owner = created["connectionStrings"]["iothubowner"].as_str();
         Ok(owner.context("no connection string")?.to_owned())
+    }
+
+    /// Where a node runs, without a launcher.
+    pub(crate) fn place(&self, id: u64) -> anyhow::Result<Place> {
+        let IpAddr::V4(address) = self.fleet.peer_address(id).ip() else {
+            bail!("nodes of tests have addresses of IPv4");
+        };
+        Ok(Place {
+            address,
+            data: self.fleet.data(id),
+            launcher: Vec::new(),
+        })
     }
 
     /// A path in the fleet's folder.
@@ -166,6 +180,16 @@ impl Hub {
             .await?;
             owner.send_message(&id, &[], b"on".to_vec()).await?;
         }
+        // It becomes a dead letter at once, with feedback.
+        let expired = [
+            ("iothub-messageid", "too-late"),
+            ("iothub-ack", "full"),
+            ("iothub-expiry", "2020-01-01T00:00:00Z"),
+        ];
+        owner
+            .send_message(&"lamp-0".parse()?, &expired, b"off".to_vec())
+            .await?;
+        self.add_certificates().await?;
         self.send(1, b"first").await?;
         operator
             .run(&["policy", "create", "boards", "--rights", "ServiceConnect"])
@@ -180,12 +204,50 @@ impl Hub {
         Ok(())
     }
 
+    /// Gives the hub a certificate of its own, and a verified authority with a revocation list.
+    async fn add_certificates(&self) -> anyhow::Result<()> {
+        let [pki, chain, key] =
+            ["factory", "server.pem", "server-key.pem"].map(|name| self.file(name));
+        let [authority, stolen, list] =
+            ["ca", "stolen", "crl"].map(|name| format!("{pki}/{name}.pem"));
+        for words in [
+            &["device-ca"][..],
+            &["device-cert", "stolen"],
+            &["revoke", &stolen],
+        ] {
+            self.roost(&[&["pki"], words, &["--pki", &pki]].concat())
+                .await?;
+        }
+        for words in [
+            &["ca", "add", "factory", &authority][..],
+            &["ca", "verify", "factory", "--pki", &pki],
+            &["ca", "crl", "factory", &list],
+            &["hub", "certificate", "set", &chain, "--key", &key],
+        ] {
+            self.fleet.operator(1).run(words).await?;
+        }
+        Ok(())
+    }
+
     /// Everything that a node shows and a recovery must keep, by its path.
     pub(crate) async fn contents(&self, node: u64) -> anyhow::Result<Contents> {
         let owner = self.fleet.service(node)?;
         let mut contents = BTreeMap::new();
-        for path in ["/admin/hub", "/admin/policies", CHECKPOINT] {
+        for path in [
+            "/admin/hub",
+            "/admin/hub/certificate",
+            "/admin/certificates/factory",
+            "/admin/policies",
+            CHECKPOINT,
+            DEAD_LETTERS,
+        ] {
             contents.insert(path.to_owned(), get(&owner, path).await?);
+        }
+        let feedback = until("feedback", PATIENCE, || peek_feedback(&owner)).await?;
+        contents.insert(FEEDBACK.to_owned(), feedback);
+        for path in [DEAD_LETTERS, FEEDBACK] {
+            let found = contents[path].to_string();
+            ensure!(found.contains("too-late"), "{path} is {found}");
         }
         for number in 0..DEVICES {
             let queue = format!("/devices/lamp-{number}/messages/queue");
@@ -224,6 +286,18 @@ impl Hub {
 pub(crate) type Contents = BTreeMap<String, Value>;
 
 const CHECKPOINT: &str = "/messages/events/consumerGroups/boards/partitions/0/checkpoint";
+const DEAD_LETTERS: &str = "/devices/lamp-0/messages/deadletters";
+const FEEDBACK: &str = "/messages/serviceBound/feedback";
+
+/// Receives a batch of feedback, and gives it back.
+async fn peek_feedback(owner: &ServiceClient) -> anyhow::Result<Value> {
+    let batch = owner.authorized(Method::GET, FEEDBACK).send().await?;
+    let lock = batch.headers().get(ETAG).context("no batch is ready")?;
+    let path = format!("{FEEDBACK}/{}/abandon", lock.to_str()?.trim_matches('"'));
+    let abandon = owner.authorized(Method::POST, &path);
+    abandon.send().await?.error_for_status()?;
+    Ok(batch.json().await?)
+}
 
 /// Keys, tags and desired properties of a lamp, and the keys of its module.
 pub(crate) async fn device(owner: &ServiceClient, number: usize) -> anyhow::Result<Value> {

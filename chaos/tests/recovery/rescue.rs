@@ -1,12 +1,14 @@
-use roost_chaos::harness::{Patience, until};
+use roost_chaos::harness::{Clocks, Patience, Place, until};
+use roost_chaos::publish;
 use tokio::time::{Instant, sleep};
 
-use crate::hub::{Hub, PATIENCE, SECOND_HUB, get};
+use crate::hub::{Contents, Hub, PARTITIONS, PATIENCE, SECOND_HUB, get};
 
 const CONFIRM: [&str; 2] = ["--confirm", "fleet.example.com"];
+const REMOVED: &str = "was removed from the cluster";
 
-/// A node that was given up is started on its old data, and must end by itself.
-async fn is_kept_out(hub: &mut Hub, id: u64) -> anyhow::Result<()> {
+/// Starts a node, which must end by itself and name this cause.
+async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyhow::Result<()> {
     hub.fleet.start(id, 1..=3)?;
     let (Patience { limit, interval }, begin) = (PATIENCE, Instant::now());
     while hub.fleet.ended(id)?.is_none() {
@@ -14,7 +16,42 @@ async fn is_kept_out(hub: &mut Hub, id: u64) -> anyhow::Result<()> {
         sleep(interval).await;
     }
     let log = hub.fleet.log(id);
-    assert!(log.contains("was removed from the cluster"), "{log}");
+    assert!(log.contains(cause), "{log}");
+    Ok(())
+}
+
+/// Tries the folder of the stopped node 3 as that of node 2, and with a clock from before the certificates.
+async fn mistakes_are_named(hub: &mut Hub) -> anyhow::Result<()> {
+    let (second, third) = (hub.place(2)?, hub.place(3)?);
+    let (data, cause) = (third.data.clone(), "belongs to node 3, not to node 2");
+    hub.fleet.place(
+        2,
+        Place {
+            data,
+            ..second.clone()
+        },
+    );
+    fails_to_start(hub, 2, cause).await?;
+    let config = hub.file("node-2.toml");
+    let rescue = ["rescue", "--config", &config, "--lost", "1,3"];
+    hub.refuses(&[&rescue[..], &CONFIRM].concat(), cause)
+        .await?;
+    hub.fleet.place(2, second);
+
+    if !Clocks::are_permitted() {
+        publish(&"SKIPPED: a start with an old clock, as libfaketime is not installed");
+        return Ok(());
+    }
+    let launcher = Clocks::days_ago(400);
+    hub.fleet.place(
+        3,
+        Place {
+            launcher,
+            ..third.clone()
+        },
+    );
+    fails_to_start(hub, 3, "this machine's clock says").await?;
+    hub.fleet.place(3, third);
     Ok(())
 }
 
@@ -40,6 +77,8 @@ async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() ->
     hub.refuses(&rescue, "node 2 runs at").await?;
     hub.fleet.kill(2)?;
 
+    // No refusal harms the folder: all that is shown later comes from it.
+    mistakes_are_named(&mut hub).await?;
     let told = hub.roost(&look).await?;
     assert!(
         told.contains("partition fleet.example.com/3")
@@ -57,10 +96,14 @@ async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() ->
     }
     hub.roost(&rescue).await?;
     hub.refuses(&rescue, "are a majority").await?;
+    let stranger = ["--with", &hub.file("node-2")];
+    let cause = "node-2 holds data of another cluster";
+    hub.refuses(&[&rescue[..], &stranger].concat(), cause)
+        .await?;
     hub.fleet.start(3, 1..=3)?;
     hub.until_whole(3..=3).await?;
     hub.shows(3, &before).await?;
-    is_kept_out(&mut hub, 1).await?;
+    fails_to_start(&mut hub, 1, REMOVED).await?;
 
     for id in [4, 5] {
         hub.fleet.start(id, [3])?;
@@ -74,7 +117,7 @@ async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() ->
         .await?;
     }
     hub.until_whole(3..=5).await?;
-    is_kept_out(&mut hub, 2).await?;
+    fails_to_start(&mut hub, 2, REMOVED).await?;
     hub.shows(5, &before).await?;
     let rescued = hub.fleet.service_as(5, &owner)?.events(0, 0).await?;
     assert_eq!(format!("{rescued:?}"), format!("{events:?}"));
@@ -130,6 +173,40 @@ async fn of_several_survivors_the_longest_copy_of_each_partition_is_taken() -> a
         !told.contains(&format!("partition {partition}  4")),
         "{told}"
     );
+    hub.fleet.kill(1)?;
+    fourth_goes_on_without(&mut hub, partition.parse()?, &before).await
+}
+
+/// Rescues node 4 alone. The partition that it lacks begins empty, and the others keep their events.
+async fn fourth_goes_on_without(
+    hub: &mut Hub,
+    lacking: u16,
+    before: &Contents,
+) -> anyhow::Result<()> {
+    let config = hub.file("node-4.toml");
+    let rescue = ["rescue", "--config", &config, "--lost", "1,2,3"];
+    let [right, wrong] = [lacking, (lacking + 1) % PARTITIONS].map(|id| id.to_string());
+    let accepting = |loss| [&rescue[..], &CONFIRM, &["--accept-loss", loss]].concat();
+    hub.refuses(&accepting(&wrong), &format!("--accept-loss {right}"))
+        .await?;
+    hub.roost(&accepting(&right)).await?;
+    hub.start(4..=4).await?;
+
+    let owner = hub.fleet.service(4)?;
+    for partition in 0..PARTITIONS {
+        let suffix = format!(" of {partition}");
+        let had = before.keys().filter(|path| path.ends_with(&suffix)).count();
+        let kept = if partition == lacking { 0 } else { had };
+        assert_eq!(owner.events(partition, 0).await?.len(), kept);
+    }
+    let mut devices = Vec::new();
+    for number in 0..hub.devices.len() {
+        let id = format!("lamp-{number}").parse()?;
+        devices.push(owner.obtain_device(&id).await?);
+    }
+    hub.send_from(&devices, 4, b"new").await?;
+    let checkpoint = before.len() as u64;
+    assert_eq!(owner.events(lacking, checkpoint).await?[0].body()?, b"new");
     Ok(())
 }
 
