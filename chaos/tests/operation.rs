@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use roost_chaos::harness::{
     Clocks, ClusterStatus, DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place,
     ServiceClient, Signal, from_now, until,
@@ -257,42 +257,71 @@ async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() ->
     Ok(())
 }
 
+/// Waits until `/readyz`, the metrics and `roost cluster status` of a node say that it has lost the others.
+async fn until_alone(fleet: &Fleet, survivor: u64) -> anyhow::Result<()> {
+    let (probes, operator) = (fleet.probes(survivor)?, fleet.operator(survivor));
+    let readiness = until("a node that is not ready", NOTICED, async || {
+        let told = probes.readiness().await?;
+        ensure!(!told.ready && !told.reasons.is_empty(), "{told:?}");
+        Ok(())
+    });
+    let metrics = until("metrics that say so", NOTICED, async || {
+        let down = probes.metric("roost_nodes_down").await?;
+        let led = probes.metric("roost_partitions_led").await?;
+        ensure!((down, led) == (2.0, 0.0), "{down} down, {led} led");
+        Ok(())
+    });
+    // The command fails, as the cluster is not whole, and prints what is wrong.
+    let status = until("a status that says so", NOTICED, async || {
+        match operator.status().await {
+            Err(told) if told.to_string().contains(LOST) => Ok(()),
+            told => Err(format!("{told:?}")),
+        }
+    });
+    tokio::try_join!(readiness, metrics, status).map(drop)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_a_majority_says_so_within_two_seconds() -> anyhow::Result<()> {
     let _turn = ONE_AT_A_TIME.lock().await;
     let mut fleet = prepare("lost-majority", 11)?;
     start(&mut fleet, NODES).await?;
     even_leaders(&fleet, 1).await?;
-    for survivor in [1, 2] {
+    // A killed node's connections are closed; those of a stopped one only fall silent.
+    for (survivor, signal) in [(1, Signal::KILL), (2, Signal::STOP)] {
         let others: Vec<u64> = (1..=NODES).filter(|id| *id != survivor).collect();
-        let (probes, operator) = (fleet.probes(survivor)?, fleet.operator(survivor));
         for id in &others {
-            fleet.signal(*id, Signal::KILL)?;
+            fleet.signal(*id, signal)?;
         }
-        let readiness = until("a node that is not ready", NOTICED, async || {
-            match probes.readiness().await {
-                Ok(told) if !told.ready => Ok(told.reasons),
-                told => Err(format!("{told:?}")),
-            }
-        });
-        // The command fails, as the cluster is not whole, and prints what is wrong.
-        let status = until("a status that says so", NOTICED, async || {
-            match operator.status().await {
-                Err(told) if told.to_string().contains(LOST) => Ok(()),
-                told => Err(format!("{told:?}")),
-            }
-        });
-        let (reasons, told) = tokio::join!(readiness, status);
-        assert!(!reasons?.is_empty());
-        told?;
+        until_alone(&fleet, survivor).await?;
         for id in others {
-            assert!(fleet.ended(id)?.is_some());
-            fleet.start(id, 1..=NODES)?;
+            if signal == Signal::STOP {
+                fleet.signal(id, Signal::CONT)?;
+            } else {
+                fleet.kill(id)?;
+                fleet.start(id, 1..=NODES)?;
+            }
         }
         for id in 1..=NODES {
             until_ready(&fleet, id).await?;
         }
         even_leaders(&fleet, survivor).await?;
     }
-    Ok(())
+
+    // It warns before the majority is lost: one node may be stopped, but no second one.
+    let operator = fleet.operator(1);
+    let may_stop = ["cluster", "status", "--may-stop", "2"];
+    operator
+        .run(&[&may_stop[..], &["--wait", "1m"]].concat())
+        .await?;
+    fleet.kill(3)?;
+    until(
+        "a refusal to stop node 2",
+        PATIENCE,
+        async || match operator.run(&may_stop).await {
+            Err(told) if told.to_string().contains("majority") => Ok(()),
+            told => Err(format!("{told:?}")),
+        },
+    )
+    .await
 }

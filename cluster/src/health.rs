@@ -23,7 +23,7 @@ use crate::metrics;
 use crate::shared::{Cluster, Shared};
 use crate::time::TimeSource;
 
-/// How often the led partitions are counted.
+/// How often the led partitions are counted while no link changes.
 const EVERY: Duration = Duration::from_millis(500);
 /// An election takes less. All nodes are without a leader then, and a load balancer must not turn away from all.
 const ELECTION: Duration = Duration::from_millis(1500);
@@ -182,8 +182,13 @@ impl Shared {
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tick = tokio::time::interval(EVERY);
     let mut meta = shared.meta_state();
+    let mut links = shared.network.links();
     loop {
-        tick.tick().await;
+        tokio::select! {
+            biased;
+            Ok(()) = links.changed() => {}
+            _ = tick.tick() => {}
+        }
         let before = std::mem::replace(&mut meta, shared.meta_state());
         for (id, record) in &before.units {
             let name = &record.settings.configuration.name;
