@@ -13,19 +13,20 @@ use crate::house::tree;
 
 /// The kind of a link, its address, the [`Caller`]s that may send to it, and those that may receive from it.
 ///
-/// `*` is anyone: each request on such a link is authorized by itself.
+/// `*` is anyone: each request on such a link is authorized by itself. Unlike over MQTT and HTTPS, a token that names
+/// only a device and is signed with its key opens nothing of its modules.
 const LINKS: &str = "
 cbs                | $cbs                                             | *         | *
 management         | $management                                      | *         | *
 management         | {stream}/$management                             | *         | *
 telemetry          | /devices/{id}/messages/events                    | O P d e   |
-telemetry          | /devices/{id}/modules/{mid}/messages/events      | O P d e m | O P d e m
+telemetry          | /devices/{id}/modules/{mid}/messages/events      | O P m     | O P m
 devicebound        | /devices/{id}/messages/devicebound               |           | O P d e
-devicebound        | /devices/{id}/modules/{mid}/messages/devicebound |           | O P d e m
+devicebound        | /devices/{id}/modules/{mid}/messages/devicebound |           | O P m
 methods            | /devices/{id}/methods/devicebound                | O P d e   | O P d e
-methods            | /devices/{id}/modules/{mid}/methods/devicebound  | O P d e m | O P d e m
+methods            | /devices/{id}/modules/{mid}/methods/devicebound  | O P m     | O P m
 twin               | /devices/{id}/twin                               | O P d e   | O P d e
-twin               | /devices/{id}/modules/{mid}/twin                 | O P d e m | O P d e m
+twin               | /devices/{id}/modules/{mid}/twin                 | O P m     | O P m
 commands           | /messages/devicebound                            | O S       |
 feedback           | /messages/servicebound/feedback                  |           | O S
 file-notifications | /messages/servicebound/filenotifications         |           | O S
