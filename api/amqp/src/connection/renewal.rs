@@ -15,6 +15,8 @@ use crate::grants::{PolicyToken, Scope};
 const BATCH: usize = 64;
 /// How long a batch holds back the next one: a partition without a leader must not let the sessions of others expire.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(100);
+/// The same while renewals of earlier batches are overdue, for which every batch would wait in vain.
+const OVERDUE_TIMEOUT: Duration = Duration::from_millis(1);
 
 impl Connection {
     /// Has a new session follow the successors of the token that it connected with.
@@ -66,13 +68,17 @@ async fn renew_all(sessions: &[Weak<Arc<Session>>], token: &str) -> Vec<(Identit
     let mut running = FuturesUnordered::new();
     let mut refused = Vec::new();
     for batch in sessions.chunks(BATCH) {
+        let timeout = match running.is_empty() {
+            true => BATCH_TIMEOUT,
+            false => OVERDUE_TIMEOUT,
+        };
         running.extend(batch.iter().map(|session| renew(session, token)));
         let finished = async {
             while let Some(refusal) = running.next().await {
                 refused.extend(refusal);
             }
         };
-        let _ = tokio::time::timeout(BATCH_TIMEOUT, finished).await;
+        let _ = tokio::time::timeout(timeout, finished).await;
     }
     while let Some(refusal) = running.next().await {
         refused.extend(refusal);
