@@ -77,11 +77,12 @@ impl Timekeeping {
         }
         let ahead: Vec<(NodeId, i64)> = world.nodes.values().filter_map(ahead).collect();
         let is_within = |bound, ahead: i64| ahead.unsigned_abs() <= bound;
+        // A node that stands still cannot correct its time, and keeps its excuse.
         if ahead.iter().all(|(_, ahead)| is_within(WRONG, *ahead)) {
             self.excuse = reason;
         }
         let mut off = ahead;
-        off.retain(|(_, ahead)| !is_within(TOLERANCE, *ahead));
+        off.retain(|(node, ahead)| world.nodes[node].is_awake() && !is_within(TOLERANCE, *ahead));
         if !off.is_empty() {
             return self.doubt(world, &off);
         }
@@ -180,8 +181,7 @@ impl Excuse {
 /// By how many milliseconds a node's time is ahead of the world's. None for one that does not run, or does not know the
 /// time yet.
 fn ahead(node: &SimNode) -> Option<(NodeId, i64)> {
-    let services = node.services().filter(|_| node.is_awake());
-    let services = services.filter(|services| has_time(services))?;
+    let services = node.services().filter(|services| has_time(services))?;
     let time = services.system.cluster().clock().now().as_millis() as i64;
     Some((node.id(), time - node.clock().right().as_millis() as i64))
 }
