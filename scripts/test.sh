@@ -9,9 +9,12 @@ step "format"
 scripts/cargo.sh fmt --all -- --check
 step "lints"
 scripts/cargo.sh clippy --release --ignore-rust-version --workspace --all-targets -- -D warnings
+step "unit tests"
+# Optimizing every crate a second time takes far longer than these tests run.
+scripts/test-unoptimized.sh --lib --bins --no-fail-fast
 step "binary"
 # Tests turn on further features of dependencies: built without them, the upper crates would be compiled twice.
-scripts/build.sh --tests
+scripts/build.sh --test '*'
 step "Python SDKs"
 ROOST_PYTHON=$(scripts/python-env.sh)
 export ROOST_PYTHON
@@ -21,5 +24,7 @@ export ROOST_NODE_PATH
 export ROOST_BINARY=$PWD/roost
 step "hostile bytes"
 scripts/fuzz.sh 4
-step "tests"
-scripts/cargo.sh test --release --ignore-rust-version --workspace --no-fail-fast
+step "examples in the documentation"
+scripts/cargo.sh test --release --ignore-rust-version --workspace --doc
+step "integration tests"
+scripts/cargo.sh test --release --ignore-rust-version --workspace --no-fail-fast --test '*'
