@@ -122,6 +122,7 @@ impl MetaState {
                 configuration,
                 read,
             } => {
+                self.settings(unit)?;
                 self.check_names_are_free(Some(unit), &configuration)?;
                 let revision = self.settings(unit)?.configure(*configuration, read)?;
                 return Ok(MetaOutcome::Revised(revision));
