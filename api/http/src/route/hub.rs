@@ -101,10 +101,11 @@ fn named(
     Ok(all)
 }
 
-/// The settings in a document, each as `section.name=value`.
+/// The settings in a document, each as `section.name=value`. Deeper objects stay values: their members' names are
+/// not checked, and would be repeated for every leaf.
 fn assignments(changes: &Map<String, Value>, section: &str) -> Vec<String> {
     let assignments = changes.iter().flat_map(|(name, value)| match value {
-        Value::Object(inner) => assignments(inner, &format!("{section}{name}.")),
+        Value::Object(inner) if section.is_empty() => assignments(inner, &format!("{name}.")),
         _ => vec![format!("{section}{name}={value}")],
     });
     assignments.collect()
@@ -148,5 +149,13 @@ mod tests {
         assert!(told.contains("more than once"), "{told}");
         let told = read(&json!({"limits": {"max_policy": 3}})).unwrap_err();
         assert!(told.contains("did you mean limits.max_policies?"), "{told}");
+    }
+
+    #[test]
+    fn a_long_name_above_many_members_is_told_once() {
+        let members: Map<_, _> = (0..1000).map(|n| (n.to_string(), json!(0))).collect();
+        let changes = json!({"aliases": {"x".repeat(10_000): members}});
+        let told = assignments(changes.as_object().unwrap(), "").concat();
+        assert!(told.len() < changes.to_string().len(), "{}", told.len());
     }
 }
