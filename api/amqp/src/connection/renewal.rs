@@ -17,6 +17,8 @@ const BATCH: usize = 64;
 const BATCH_TIMEOUT: Duration = Duration::from_millis(100);
 /// The same while renewals of earlier batches are overdue, for which every batch would wait in vain.
 const OVERDUE_TIMEOUT: Duration = Duration::from_millis(1);
+/// The pause before renewals are repeated that failed for a passing reason.
+const RETRY: Duration = Duration::from_millis(250);
 
 impl Connection {
     /// Has a new session follow the successors of the token that it connected with.
@@ -44,6 +46,9 @@ impl Connection {
         {
             self.start_work(async move {
                 let refused = renew_all(&sessions, &token.text).await;
+                if refused.iter().any(|(_, refusal)| refusal.is_transient()) {
+                    tokio::time::sleep(RETRY).await;
+                }
                 let scope = token.scope.clone();
                 Done::Renewed { scope, refused }
             });
@@ -51,6 +56,13 @@ impl Connection {
     }
 
     pub(super) fn on_renewed(&mut self, scope: &Scope, refused: &[(Identity, Refusal)]) {
+        let (passing, refused): (Vec<_>, Vec<_>) = refused
+            .iter()
+            .partition(|(_, refusal)| refusal.is_transient());
+        // The gateway was told that its token is taken, and will not put it again.
+        for (identity, _) in passing {
+            self.renewals.retry(scope, identity);
+        }
         if let Some((id, refusal)) = refused.first() {
             let (peer, sessions) = (&self.peer, refused.len());
             tracing::info!(

@@ -79,6 +79,13 @@ impl<S> Renewals<S> {
         Some(round)
     }
 
+    /// Keeps a session of the running round for the next one, too.
+    pub(crate) fn retry(&mut self, scope: &Scope, identity: &Identity) {
+        self.update(scope, |group| {
+            group.outdated.extend(group.current.remove_entry(identity));
+        });
+    }
+
     pub(crate) fn finish_round(&mut self, scope: &Scope) {
         self.update(scope, |group| group.is_renewing = false);
     }
@@ -141,5 +148,16 @@ mod tests {
         assert_eq!(sessions(&round), "");
         renewals.finish_round(&scope);
         assert!(renewals.groups.is_empty());
+    }
+
+    #[test]
+    fn a_session_whose_renewal_must_be_repeated_is_alone_in_the_next_round() {
+        let (mut renewals, scope) = (Renewals::new(), Scope::all("gateway"));
+        renewals.insert(&scope, "a".parse().unwrap(), 'a', true);
+        renewals.insert(&scope, "b".parse().unwrap(), 'b', true);
+        renewals.start_round(&scope).unwrap();
+        renewals.retry(&scope, &"b".parse().unwrap());
+        renewals.finish_round(&scope);
+        assert_eq!(sessions(&renewals.start_round(&scope).unwrap()), "b");
     }
 }
