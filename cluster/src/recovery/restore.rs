@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
-use roost_partition::{BackupRow, Partition, PartitionBackup};
+use roost_partition::{BackupRow, Partition, PartitionBackup, PartitionError};
 
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
@@ -15,9 +16,16 @@ use crate::ids::partition_group;
 use crate::meta::{MetaCommand, MetaRejection, MetaState};
 use crate::storage::{LOG, STATE, switch};
 
+/// Rows are flushed after so many bytes. A write that RocksDB stalls behind a failed flush waits for free space
+/// without end, whereas a flush reports the full disk.
+const FLUSH_STEP: usize = 32 << 20;
+
 /// A restore that is under way. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
 #[derive(Debug)]
-pub struct Restore(Founding);
+pub struct Restore {
+    founding: Founding,
+    unflushed: AtomicUsize,
+}
 
 impl Restore {
     /// # Errors
@@ -27,7 +35,10 @@ impl Restore {
         if [LOG, STATE].iter().any(|name| dir.join(name).exists()) {
             return Err(RecoveryError::NotEmpty(dir.to_owned()));
         }
-        Founding::begin(dir, None).map(Restore)
+        Ok(Restore {
+            founding: Founding::begin(dir, None)?,
+            unflushed: AtomicUsize::new(0),
+        })
     }
 
     /// # Errors
@@ -39,7 +50,13 @@ impl Restore {
         rows: &[BackupRow],
     ) -> Result<(), RecoveryError> {
         let group = partition_group(unit, partition);
-        Ok(BackupRow::write_all(rows, &self.0.state, group)?)
+        BackupRow::write_all(rows, &self.founding.state, group)?;
+        let bytes = rows.iter().map(BackupRow::size).sum();
+        if self.unflushed.fetch_add(bytes, Ordering::Relaxed) + bytes >= FLUSH_STEP {
+            self.unflushed.store(0, Ordering::Relaxed);
+            self.founding.state.flush().map_err(PartitionError::from)?;
+        }
+        Ok(())
     }
 
     /// Forgets what was written of a partition.
@@ -48,7 +65,7 @@ impl Restore {
     /// As [`Restore::write`].
     pub fn discard(&self, unit: UnitId, partition: PartitionId) -> Result<(), RecoveryError> {
         Ok(Partition::destroy(
-            &self.0.state,
+            &self.founding.state,
             partition_group(unit, partition),
         )?)
     }
@@ -86,7 +103,7 @@ impl Restore {
             state.try_apply(MetaCommand::SetCertificate(id, hub.certificate))?;
             for (number, partition) in (0..).zip(partitions.as_ref()) {
                 partition
-                    .finish_restore(&self.0.state, partition_group(id, PartitionId(number)))?;
+                    .finish_restore(&self.founding.state, partition_group(id, PartitionId(number)))?;
             }
         }
         let peers = config.peers.iter();
@@ -96,6 +113,6 @@ impl Restore {
             nodes: peers.chain([(config.me(), config.advertised())]).collect(),
             retired: BTreeSet::new(),
         };
-        self.0.commit(state, roster, now).await
+        self.founding.commit(state, roster, now).await
     }
 }

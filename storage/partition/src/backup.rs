@@ -186,6 +186,11 @@ impl PartitionBackup {
 // === impl BackupRow ===
 
 impl BackupRow {
+    /// The bytes of its key and value.
+    pub fn size(&self) -> usize {
+        self.tail.len() + self.value.len()
+    }
+
     fn split(mut content: Bytes, tables: &[TableId]) -> Result<Vec<Self>, SnapshotError> {
         let mut rows = Vec::new();
         while let Some((table, tail, value)) = chunk::take_row(&mut content)? {
