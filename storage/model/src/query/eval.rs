@@ -41,7 +41,7 @@ pub(super) fn eval<'v, P>(expr: &'v Expr<P>, look: &impl Fn(&P) -> Value<'v>) ->
         Expr::IsDefined(path) => Value::Bool(look(path).is_defined()),
         Expr::IsOfType(test, inner) => Value::Bool(eval(inner, look).is_of_type(*test)),
         Expr::ArrayContains(list, inner) => match eval(list, look) {
-            Value::Array(elements) => Value::truth(elements.contain(&eval(inner, look))),
+            Value::List(elements) => Value::truth(elements.contain(&eval(inner, look))),
             _ => Value::Undefined,
         },
         Expr::Text(function, left, right) => {

@@ -62,7 +62,7 @@ fn rank(value: &Value<'_>) -> u8 {
         Value::Bool(_) => 1,
         Value::Number(_) => 2,
         Value::Text(_) => 3,
-        Value::Undefined | Value::Array(_) | Value::Object => 4,
+        Value::Undefined | Value::Array | Value::List(_) | Value::Object => 4,
     }
 }
 

@@ -42,7 +42,7 @@ impl SortValue {
             Value::Bool(value) => Self::Bool(*value),
             Value::Number(number) => Self::Number(*number),
             Value::Text(text) => Self::Text(text.to_string()),
-            Value::Array(_) => Self::Array,
+            Value::Array | Value::List(_) => Self::Array,
             Value::Object => Self::Object,
         }
     }
@@ -104,7 +104,7 @@ fn rank(value: &Value<'_>) -> u8 {
         Value::Bool(_) => 2,
         Value::Number(_) => 3,
         Value::Text(_) => 4,
-        Value::Array(_) => 5,
+        Value::Array | Value::List(_) => 5,
         Value::Object => 6,
     }
 }
@@ -171,7 +171,7 @@ mod tests {
             Value::Number(Number::Int(10)),
             text("10"),
             text("9"),
-            Value::Array(Elements::Values(Vec::new())),
+            Value::List(Elements::Values(Vec::new())),
             Value::Object,
         ];
         for (one, left) in ascending.iter().enumerate() {

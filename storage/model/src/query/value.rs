@@ -20,8 +20,10 @@ pub enum Value<'v> {
     Number(Number),
     /// A text.
     Text(Cow<'v, str>),
-    /// A list.
-    Array(Elements<'v>),
+    /// A list whose elements are not given.
+    Array,
+    /// A list with its elements.
+    List(Elements<'v>),
     /// An object.
     Object,
 }
@@ -46,7 +48,7 @@ impl<'v> Value<'v> {
             Literal::Number(number) => Self::Number(*number),
             Literal::Text(text) => Self::Text(Cow::Borrowed(text)),
             Literal::Array(list) => {
-                Self::Array(Elements::Values(list.iter().map(Self::of).collect()))
+                Self::List(Elements::Values(list.iter().map(Self::of).collect()))
             }
         }
     }
@@ -85,7 +87,7 @@ impl<'v> Value<'v> {
 
     /// Null, boolean, number or text.
     pub fn is_primitive(&self) -> bool {
-        !matches!(self, Self::Undefined | Self::Array(_) | Self::Object)
+        !matches!(self, Self::Undefined | Self::Array | Self::List(_) | Self::Object)
     }
 
     /// The order of two primitives of one type; of anything else there is none.
@@ -119,7 +121,7 @@ impl<'v> From<ValueRef<'v>> for Value<'v> {
             ValueRef::Integer(value) => Self::Number(Number::Int(value)),
             ValueRef::Double(value) => Self::Number(Number::Float(value)),
             ValueRef::Text(text) => Self::Text(Cow::Borrowed(text)),
-            ValueRef::Array(array) => Self::Array(Elements::Stored(array)),
+            ValueRef::Array(array) => Self::List(Elements::Stored(array)),
             ValueRef::Object(_) => Self::Object,
         }
     }

@@ -23,7 +23,7 @@ fn value(json: &Json) -> Value<'_> {
             None => Number::Float(number.as_f64().unwrap()),
         }),
         Json::String(text) => Value::Text(text.as_str().into()),
-        Json::Array(list) => Value::Array(Elements::Values(list.iter().map(value).collect())),
+        Json::Array(list) => Value::List(Elements::Values(list.iter().map(value).collect())),
         Json::Object(_) => Value::Object,
     }
 }
@@ -153,7 +153,7 @@ fn same(value: &Value<'_>, json: Option<&Json>) -> bool {
             one == two || (one - two).abs() <= 1e-9 * one.abs()
         }
         (Value::Text(one), Some(Json::String(two))) => one == two,
-        (Value::Array(_), Some(Json::Array(_))) | (Value::Object, Some(Json::Object(_))) => true,
+        (Value::List(_), Some(Json::Array(_))) | (Value::Object, Some(Json::Object(_))) => true,
         _ => false,
     }
 }
