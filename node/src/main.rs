@@ -11,6 +11,8 @@ mod output;
 mod owner_socket;
 mod pki;
 mod policies;
+#[cfg(test)]
+mod released_tests;
 mod run;
 mod service;
 mod settings;
