@@ -27,6 +27,8 @@ pub(crate) enum Kind {
     Bulk,
     /// A change of a twin's tags and desired properties, of 40 KiB in all.
     Twin,
+    /// An import of short changes to 1,000 twins of 40 KiB.
+    Touch,
     /// A batch of 500 messages.
     Batch,
     /// LIKE with four patterns that fill a query, on texts of 4,000 characters.
@@ -72,6 +74,7 @@ impl Kind {
             Self::Faulty => "import of faulty lines",
             Self::Bulk => "bulk call",
             Self::Twin => "twin over HTTPS",
+            Self::Touch => "import into full twins",
             Self::Batch => "batch over HTTPS",
             Self::Like => "query, `LIKE`",
             Self::LikeGaps => "query, `LIKE` with `_`",
@@ -116,6 +119,7 @@ impl Kind {
             Self::Faulty => Box::new(registry::faulty(node, fleet, size)),
             Self::Bulk => Box::new(registry::bulk(node, size)),
             Self::Twin => Box::new(registry::twin(node, size).await?),
+            Self::Touch => Box::new(registry::touch(node, size).await?),
             Self::Batch => Box::new(telemetry::batch(node, size).await?),
             Self::Like => Box::new(queries::like(node, size, "a")),
             Self::LikeGaps => Box::new(queries::like(node, size, "a_")),

@@ -14,6 +14,9 @@ const PROPERTY: usize = 5 + 4;
 /// Properties of an operation of a bulk call, of which 100 make 1 MiB.
 const BULK_PROPERTIES: usize = 780;
 
+/// Twins that [`touch`] changes: a whole group of an import for each of four partitions.
+const FULL_TWINS: usize = 1000;
+
 /// The device whose twin [`twin`] fills.
 pub(super) const FULL_TWIN: &str = "longest-twin";
 
@@ -60,6 +63,25 @@ pub(super) async fn twin(node: &Node, size: Size) -> anyhow::Result<Https> {
         "properties": { "desired": section(size.of(limits.max_desired_bytes)) },
     });
     Ok(Https::new(node, Method::PATCH, format!("/twins/{device}")).json(&patch))
+}
+
+/// Short lines whose cost lies in the twins that they change.
+pub(super) async fn touch(node: &Node, size: Size) -> anyhow::Result<Https> {
+    let import = |members: Value| {
+        let members = members.to_string();
+        let line = |number| format!("{{\"id\":\"full-{number}\",{}\n", &members[1..]);
+        let lines = (0..size.of(FULL_TWINS)).map(line).collect();
+        let import = Https::new(node, Method::POST, "/admin/import").body(lines);
+        import.ending("\"complete\":true")
+    };
+    let limits = Limits::default();
+    let full = json!({
+        "tags": section(limits.max_tags_bytes),
+        "properties": { "desired": section(limits.max_desired_bytes) },
+    });
+    import(full).send().await?;
+    let change = json!({ "importMode": "updateTwin", "tags": { "p0000": false } });
+    Ok(import(change))
 }
 
 #[cfg(test)]
