@@ -135,7 +135,7 @@ impl Hubs {
                 labels.insert(label);
             }
             self.inner.node.sessions.store(sessions, Ordering::Relaxed);
-            // A series cannot be removed: those of deleted and renamed hubs stay at zero.
+            // The recorder cannot remove a series, so those of names that are gone are set to zero.
             for gone in published.difference(&labels) {
                 Gauges::default().publish(gone);
             }

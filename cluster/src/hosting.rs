@@ -109,7 +109,12 @@ async fn open(
 ) -> io::Result<()> {
     let group_id = partition_group(unit.id, id);
     let (publish, appended) = watch::channel(SequenceNumber(0));
+    let (meta, hub) = (shared.meta_state.clone(), unit.id);
     let settings = PartitionSettings {
+        hub_label: Arc::new(move || {
+            let name = meta.borrow().hub_name(hub).cloned();
+            name.map(String::from).unwrap_or_default()
+        }),
         on_append: Arc::new(move |next| {
             publish.send_replace(next);
         }),

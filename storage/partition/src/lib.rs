@@ -98,7 +98,7 @@ pub use rejection::{AppendRejection, Rejection};
 pub use released::KeptLetter;
 pub use roost_model::DetachReason;
 pub use session::{EndedSession, SessionState};
-pub use settings::{AppendHook, Cadence, PartitionSettings};
+pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
 pub use table::checkpoint::Checkpoint;
 pub use table::{META_TABLE, tables};
 pub use unit::{destroy_unit, stored_units};

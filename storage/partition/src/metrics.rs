@@ -1,4 +1,4 @@
-//! Metrics of applying entries, over all partitions of a node.
+//! Metrics of applying entries, by hub.
 
 use metrics::{counter, describe_counter};
 
@@ -87,9 +87,10 @@ impl Tally {
         self.feedback_dropped += u64::from(count);
     }
 
-    pub(crate) fn publish(&self, entries: usize) {
-        counter!(ENTRIES).increment(entries as u64);
+    pub(crate) fn publish(&self, hub: String, entries: usize) {
+        let labels = [("hub", hub)];
         for (name, count) in [
+            (ENTRIES, entries as u64),
             (EVENTS, self.events),
             (BYTES, self.bytes),
             (DUPLICATES, self.duplicates),
@@ -101,7 +102,7 @@ impl Tally {
             (FEEDBACK_DROPPED, self.feedback_dropped),
         ] {
             if count > 0 {
-                counter!(name).increment(count);
+                counter!(name, &labels).increment(count);
             }
         }
     }

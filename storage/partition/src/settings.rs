@@ -8,12 +8,17 @@ use roost_model::{Level, SequenceNumber};
 /// Called with the next sequence number whenever it changed and the change is readable.
 pub type AppendHook = Arc<dyn Fn(SequenceNumber) + Send + Sync>;
 
+/// Gives the present name of a partition's hub.
+pub type HubLabel = Arc<dyn Fn() -> String + Send + Sync>;
+
 /// How a replica is opened.
 #[derive(Clone)]
 pub struct PartitionSettings {
     /// Called once at open, and after every batch that stored events. Runs on the applying thread:
     /// it must not block.
     pub on_append: AppendHook,
+    /// For the label `hub` of metrics. Runs on the applying thread, too.
+    pub hub_label: HubLabel,
     /// When session rows are written.
     pub cadence: Cadence,
     /// Lets entries follow on a gap. Only storage test suites have such logs; a real one with a gap
@@ -48,6 +53,7 @@ impl Default for PartitionSettings {
     fn default() -> Self {
         Self {
             on_append: Arc::new(|_| {}),
+            hub_label: Arc::new(String::new),
             cadence: Cadence::default(),
             allow_gaps: false,
             newest_level: Level::NEWEST,

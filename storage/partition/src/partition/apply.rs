@@ -102,7 +102,8 @@ impl Partition {
         context
             .tx
             .put_unread(PARTITION, &partition_row::TAIL, &context.row.encode());
-        context.tally.publish(answers.len());
+        let hub = (self.settings.hub_label)();
+        context.tally.publish(hub, answers.len());
         let (row, batch) = (context.row, context.tx.into_batch());
         Ok(Prepared {
             row,
