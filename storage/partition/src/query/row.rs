@@ -179,7 +179,7 @@ impl<'a> Row<'a> {
             RootField::ParentScopes if record.parent_scopes.is_empty() => return None,
             RootField::ParentScopes => {
                 let scopes = record.parent_scopes.iter();
-                Value::Array(Elements::Values(
+                Value::List(Elements::Values(
                     scopes.map(|scope| borrowed(scope)).collect(),
                 ))
             }
