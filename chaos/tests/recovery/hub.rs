@@ -180,7 +180,7 @@ impl Hub {
             .await?;
             owner.send_message(&id, &[], b"on".to_vec()).await?;
         }
-        // It becomes a dead letter at once, with feedback.
+        // The next sweep makes it a dead letter, with feedback.
         let expired = [
             ("iothub-messageid", "too-late"),
             ("iothub-ack", "full"),
@@ -232,7 +232,9 @@ impl Hub {
     /// Everything that a node shows and a recovery must keep, by its path.
     pub(crate) async fn contents(&self, node: u64) -> anyhow::Result<Contents> {
         let owner = self.fleet.service(node)?;
-        let mut contents = BTreeMap::new();
+        // First: the expired message is a dead letter only when its feedback is there.
+        let feedback = until("feedback", PATIENCE, || peek_feedback(&owner)).await?;
+        let mut contents = BTreeMap::from([(FEEDBACK.to_owned(), feedback)]);
         for path in [
             "/admin/hub",
             "/admin/hub/certificate",
@@ -243,8 +245,6 @@ impl Hub {
         ] {
             contents.insert(path.to_owned(), get(&owner, path).await?);
         }
-        let feedback = until("feedback", PATIENCE, || peek_feedback(&owner)).await?;
-        contents.insert(FEEDBACK.to_owned(), feedback);
         for path in [DEAD_LETTERS, FEEDBACK] {
             let found = contents[path].to_string();
             ensure!(found.contains("too-late"), "{path} is {found}");
