@@ -6,7 +6,7 @@ use super::process::Process;
 use super::request::Request;
 
 /// How often a request is made to find out what it takes.
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 11;
 
 /// What a request takes while nobody else asks for anything.
 #[derive(Debug, Clone, Copy, Serialize)]

@@ -1,4 +1,4 @@
-//! Many changes in one log entry.
+//! Many changes in few log entries.
 
 use std::sync::Arc;
 
@@ -24,6 +24,10 @@ use crate::wire::request::Answer;
 
 /// The cost of reading one twin, in the items that `offload` counts.
 const TWIN: usize = 16;
+
+/// Bytes of stored twins that one entry may rewrite. A short command can cost as much as its twin is long, and all other
+/// clients of the partition wait while an entry is applied.
+const ENTRY_TWIN_BYTES: usize = 256 << 10;
 
 /// The command of a [`BulkOperation`].
 struct BulkCommand(Command);
@@ -70,57 +74,97 @@ impl ServeAtLeader for ApplyBulk {
             RegistryLimits::from(&leadership.context.limits())
         };
         let limits = (registry, twins);
-        // A session is closed with one code when its device is disabled, and with another for new
-        // keys.
         let disables: Vec<bool> = operations.iter().map(disables).collect();
         let commands = operations
             .into_iter()
             .map(|operation| command(operation, limits))
             .collect::<Result<Vec<_>, _>>()?;
-        let commands = without_unchanged(leadership, commands).await?;
-        let outcomes = leadership
-            .propose_many(commands.into_iter().map(BulkCommand))
-            .await?;
-        let (mut ended, mut changed) = (Vec::new(), Vec::new());
-        for (at, (outcome, disables)) in places.into_iter().zip(outcomes.into_iter().zip(disables))
-        {
-            match outcome {
-                Ok(BulkOutcome::Created) => {}
-                Ok(BulkOutcome::Updated(updated)) => {
-                    let code = if disables {
-                        ErrorCode::DeviceDisabled
-                    } else {
-                        ErrorCode::IotHubUnauthorized
-                    };
-                    ended.extend(with_code(updated.ended, code));
-                    notify_if_changed(leadership, updated.record.identity.clone(), updated.desired);
-                    changed.push(updated.record);
-                }
-                Ok(BulkOutcome::TwinUpdated(updated)) => {
-                    notify_if_changed(leadership, updated.record.identity, updated.desired);
-                }
-                Ok(BulkOutcome::Deleted(deleted)) => {
-                    ended.extend(with_code(deleted.ended, ErrorCode::DeviceNotFound));
-                }
-                Err(rejection) => failures.push((at, ItemFailure::from(rejection))),
+        let (commands, costs) = prepare(leadership, commands).await?;
+        let mut items = commands.into_iter().zip(places.into_iter().zip(disables));
+        for (number, length) in entry_lengths(&costs).into_iter().enumerate() {
+            let (commands, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
+            match apply_entry(leadership, commands, items).await {
+                Ok(failed) => failures.extend(failed),
+                // Earlier entries are applied, so the request must not be sent again as if nothing were.
+                Err(_) if number > 0 => return Err(Refused::Unknown),
+                Err(refused) => return Err(refused),
             }
         }
-        close_revoked(leadership, ended).await;
-        end_modules_without_key(leadership, &changed).await?;
         Ok(failures)
     }
 }
 
-/// Removes the parts of imported twins that equal the stored ones.
-async fn without_unchanged(
+/// Proposes commands as one entry. `items` has the place of each, and whether it disables its device: a session is closed
+/// with one code then, and with another for new keys.
+async fn apply_entry(
+    leadership: &Leadership,
+    commands: Vec<Command>,
+    items: Vec<(u32, bool)>,
+) -> Result<Vec<(u32, ItemFailure)>, Refused> {
+    let outcomes = leadership
+        .propose_many(commands.into_iter().map(BulkCommand))
+        .await?;
+    let (mut ended, mut changed, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    for (outcome, (at, disables)) in outcomes.into_iter().zip(items) {
+        match outcome {
+            Ok(BulkOutcome::Created) => {}
+            Ok(BulkOutcome::Updated(updated)) => {
+                let code = if disables {
+                    ErrorCode::DeviceDisabled
+                } else {
+                    ErrorCode::IotHubUnauthorized
+                };
+                ended.extend(with_code(updated.ended, code));
+                notify_if_changed(leadership, updated.record.identity.clone(), updated.desired);
+                changed.push(updated.record);
+            }
+            Ok(BulkOutcome::TwinUpdated(updated)) => {
+                notify_if_changed(leadership, updated.record.identity, updated.desired);
+            }
+            Ok(BulkOutcome::Deleted(deleted)) => {
+                ended.extend(with_code(deleted.ended, ErrorCode::DeviceNotFound));
+            }
+            Err(rejection) => failures.push((at, ItemFailure::from(rejection))),
+        }
+    }
+    close_revoked(leadership, ended).await;
+    end_modules_without_key(leadership, &changed).await?;
+    Ok(failures)
+}
+
+/// Removes the parts of imported twins that equal the stored ones, and gives the bytes of the stored twin that each
+/// command rewrites or deletes.
+async fn prepare(
     leadership: &Leadership,
     mut commands: Vec<Command>,
-) -> Result<Vec<Command>, Refused> {
+) -> Result<(Vec<Command>, Vec<usize>), Refused> {
     let reader = leadership.reader().clone();
     let done = offload::run(commands.len() * TWIN, move || {
-        reader.leave_out_unchanged(&mut commands).map(|()| commands)
+        reader.leave_out_unchanged(&mut commands)?;
+        let costs = commands
+            .iter()
+            .map(|command| reader.twin_bytes_touched(command));
+        costs
+            .collect::<Result<_, _>>()
+            .map(|costs| (commands, costs))
     });
     done.await?.map_err(damaged)
+}
+
+/// How many commands go into each entry.
+fn entry_lengths(costs: &[usize]) -> Vec<usize> {
+    let (mut lengths, mut cost) = (Vec::new(), 0);
+    for next in costs {
+        cost += next;
+        match lengths.last_mut() {
+            Some(length) if cost <= ENTRY_TWIN_BYTES => *length += 1,
+            _ => {
+                lengths.push(1);
+                cost = *next;
+            }
+        }
+    }
+    lengths
 }
 
 /// Operations that may be tried, with their places, and failures of those that would create an identity with an id
@@ -243,4 +287,17 @@ fn draft_of(
     };
     let edge = edge_keys(&draft)?;
     Ok(new_identity(draft, authentication, edge))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_ends_before_the_twin_that_would_make_it_too_costly() {
+        let half = ENTRY_TWIN_BYTES / 2;
+        assert_eq!(entry_lengths(&[0; 256]), [256]);
+        assert_eq!(entry_lengths(&[half, 0, half, 1, half]), [3, 2]);
+        assert_eq!(entry_lengths(&[3 * half, 3 * half]), [1, 1]);
+    }
 }

@@ -1,11 +1,12 @@
 //! Imports of identities that exist already.
 
-use roost_model::{Identity, Precondition};
+use roost_model::{Identity, Precondition, identity_key};
 
 use super::Reader;
 use crate::command::Command;
 use crate::error::PartitionError;
 use crate::op::is_own_module;
+use crate::table::TWIN;
 
 impl Reader {
     /// Leaves out of commands that are about to be proposed what exported twins would not change, so that importing an
@@ -37,6 +38,21 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    /// The size of the stored twin that a command would rewrite or delete.
+    ///
+    /// # Errors
+    /// A database error.
+    pub fn twin_bytes_touched(&self, command: &Command) -> Result<usize, PartitionError> {
+        let identity = match command {
+            Command::PutIdentity(put) if put.twin.is_some() => &put.draft.identity,
+            Command::UpdateTwin(update) => &update.identity,
+            Command::DeleteIdentity(delete) => &delete.identity,
+            _ => return Ok(0),
+        };
+        let row = self.read(|rows, _| Ok(rows.get(TWIN, &identity_key(identity))?))?;
+        Ok(row.map_or(0, |row| row.len()))
     }
 }
 
