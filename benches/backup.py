@@ -6,9 +6,12 @@ import hashlib
 import json
 import os
 import shutil
+import struct
 import subprocess
 import sys
 import time
+import zlib
+from collections import Counter
 from pathlib import Path
 from statistics import median
 
@@ -19,6 +22,9 @@ from systems import Roost  # noqa: E402
 EVENT_BYTES = 64_000
 LOAD_SECONDS = 5
 ROUNDS = 3
+# Kind, partition and length of a backup's frame, and the kind that holds events.
+FRAME_HEAD = struct.Struct("<BHI")
+EVENTS_FRAME = 4
 # Share of a core that three nodes use at most once their compactions are over.
 AT_REST = 0.1
 
@@ -28,6 +34,7 @@ class Bench:
         self.hub = Roost(binaries / "roost")
         self.generator = binaries / "roost-load"
         self.file = self.hub.folder / "hub.backup"
+        self.event_lengths = Counter()
         os.environ["ROOST_DATA"] = str(self.hub.folder)
 
     def roost(self, *words, **options) -> bytes:
@@ -57,12 +64,12 @@ class Bench:
         """Milliseconds until PUBACK, at 500 messages a second."""
         return self.publish("-w", "1000", "--rate", "500", "--seconds", str(LOAD_SECONDS))["p99_us"] / 1000
 
-    def start_backup(self, *words: str) -> subprocess.Popen:
+    def start_backup(self, *words) -> subprocess.Popen:
         quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        return subprocess.Popen([self.hub.binary, "backup", self.file, *words], **quiet)
+        return subprocess.Popen([self.hub.binary, "backup", *words], **quiet)
 
     def p99_beside(self, words: list[str] | None) -> float:
-        """Beside a backup with these options, or beside nothing."""
+        """Beside a backup with these arguments, or beside nothing."""
         self.until_at_rest()
         if words is None:
             return self.p99()
@@ -77,9 +84,11 @@ class Bench:
     def compare_latencies(self) -> None:
         cases = {
             "nothing": None,
-            "`roost backup --rate 16MiB`": ["--rate", "16MiB"],
-            "`roost backup --rate 64MiB`": ["--rate", "64MiB"],
-            "`roost backup`": [],
+            "`roost backup --rate 16MiB`": [self.file, "--rate", "16MiB"],
+            "`roost backup --rate 64MiB`": [self.file, "--rate", "64MiB"],
+            "`roost backup`": [self.file],
+            "`roost backup /dev/null --rate 64MiB`, as to another disk": ["/dev/null", "--rate", "64MiB"],
+            "`roost backup /dev/null`": ["/dev/null"],
         }
         rounds = [[self.p99_beside(words) for words in cases.values()] for _ in range(ROUNDS)]
         usual = median(results[0] for results in rounds)
@@ -91,7 +100,7 @@ class Bench:
     def back_up(self) -> int:
         """Gives the most by which a node's memory has grown."""
         before = {pid: resident_bytes([pid]) for pid in self.hub.pids()}
-        backup, growth = self.start_backup(), 0
+        backup, growth = self.start_backup(self.file), 0
         while backup.poll() is None:
             growth = max(growth, *(resident_bytes([pid]) - was for pid, was in before.items()))
             time.sleep(0.05)
@@ -105,14 +114,33 @@ class Bench:
         subprocess.run(["sync", copy], check=True)
 
     def digest(self) -> str:
-        """Of all devices with keys and tags, and of what a backup counts."""
+        """Of all devices with keys and tags, of what a backup counts, and of the bytes of all events."""
         digest = hashlib.sha256()
         for line in self.roost("export", "-", stderr=subprocess.DEVNULL).splitlines():
             device = json.loads(line)
             digest.update(repr([device[member] for member in ("id", "eTag", "authentication", "tags")]).encode())
         told = self.roost("backup", "/dev/null", stderr=subprocess.STDOUT)
         digest.update(told[told.index(b"partitions") :])
+        digest.update(repr(self.event_checksums()).encode())
         return digest.hexdigest()
+
+    def event_checksums(self) -> dict[int, int]:
+        """By partition, as far as the events went at the first call: a restore adds the record of a gap behind them."""
+        backup = subprocess.Popen([self.hub.binary, "backup", "-"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        backup.stdout.read(len(b"roost-backup\n") + 1)
+        checksums, lengths = Counter(), Counter()
+        while head := backup.stdout.read(FRAME_HEAD.size):
+            kind, partition, length = FRAME_HEAD.unpack(head)
+            payload = memoryview(backup.stdout.read(length + 4))[:length]
+            if kind == EVENTS_FRAME:
+                if self.event_lengths:
+                    payload = payload[: self.event_lengths[partition] - lengths[partition]]
+                checksums[partition] = zlib.crc32(payload, checksums[partition])
+                lengths[partition] += len(payload)
+        if backup.wait():
+            raise SystemExit("the backup has failed")
+        self.event_lengths = self.event_lengths or lengths
+        return dict(sorted(checksums.items()))
 
     def until_restored(self, node: subprocess.Popen) -> None:
         ask = [self.hub.binary, "device", "list", "--top", "1"]
@@ -150,7 +178,7 @@ class Bench:
             node.terminate()
             node.wait()
         print(f"\nThe backup has {self.file.stat().st_size / 1e9:.1f} GB. A node's memory grew by at most")
-        print(f"{growth >> 20} MiB. Restored devices and the number of events {equal} the original.")
+        print(f"{growth >> 20} MiB. Restored devices and events {equal} the original.")
 
 
 def main() -> None:
