@@ -21,7 +21,9 @@ place() { # mode, file, where
 share=usr/share
 install -D -m 0755 "$binary" "$root/usr/bin/roost"
 strip "$root/usr/bin/roost"
-place 0644 node/package/roost.service usr/lib/systemd/system/roost.service
+for unit in roost.service roost-addresses.service; do
+  place 0644 "node/package/$unit" "usr/lib/systemd/system/$unit"
+done
 place 0644 node/package/roost.rules.yml $share/roost/prometheus/roost.rules.yml
 place 0644 node/package/roost.board.json $share/roost/grafana/roost.board.json
 place 0644 LICENSE $share/doc/roost/copyright

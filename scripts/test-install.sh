@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Follows docs/operations.md, certificates.md, nodes.md, upgrades.md, backup.md and rescue.md on fresh Debian machines,
-# from installing the package to purging it. The commands are those of the documentation: change both together.
+# Follows docs/operations.md, certificates.md, nodes.md, upgrades.md, addresses.md, backup.md and rescue.md on fresh
+# Debian machines, from installing the package to purging it.
+# The commands are those of the documentation: change both together.
 #
 #   scripts/test-install.sh BINARY [OLD_BINARY]      as root, on Debian
 #
@@ -54,7 +55,7 @@ await_ready() { # machine...
 assert_no_crash() { # machine...
   local machine
   for machine; do
-    on "$machine" 'journalctl --unit roost >journal
+    on "$machine" 'journalctl --unit roost --unit roost-addresses >journal
       ! grep -E "Failed with result|panicked|not permitted|Permission denied|Read-only file" journal'
   done
 }
@@ -211,11 +212,28 @@ check_hardening() {
   assert_no_crash 1 2 3
 }
 
-cut_power_of_one_machine() {
-  power_off 2
-  power_on 2
-  await_ready 2
+give_the_hub_an_address() {
+  for machine in 1 2 3; do
+    on "$machine" "sed -i 's|^# networks = \[\]|networks = [\"10.0.0.48/28\"]|' /etc/roost/node.toml
+      systemctl enable --now roost-addresses
+      systemd-analyze verify --man=no roost-addresses.service"
+    restart_node "$machine"
+  done
+  prints 'holds it' operate 'roost hub address add hub.example.com 10.0.0.61'
+  point_dns_at 61
+  send_events address
+}
+
+cut_power_of_the_holder() {
+  local holder
+  holder=$(operate 'roost hub address list --json' | jq '.[0].node')
+  power_off "$holder"
+  eventually prints held operate 'timeout 5 roost hub address list'
+  send_events failover
+  power_on "$holder"
+  await_ready "$holder"
   operate 'roost cluster status --wait'
+  point_dns_at 1 2 3
 }
 
 take_backup() {
@@ -242,7 +260,8 @@ lose_two_machines_and_rescue() {
     systemctl start roost'
   await_ready 3
   operate 'roost backup rescued.backup' # while the hub's name still has the lost addresses
-  point_dns_at 3
+  point_dns_at 61
+  eventually prints held operate 'timeout 5 roost hub address list'
   assert_nothing_lost
   on 3 'rm -r /var/lib/roost/before-rescue'
 }
@@ -344,7 +363,8 @@ trap clean_up EXIT
 trap 'exit 130' INT TERM
 
 for step in install_tools bootstrap_debian build_packages create_network \
-  make_certificates start_three_nodes upgrade_under_load check_hardening cut_power_of_one_machine take_backup \
+  make_certificates start_three_nodes upgrade_under_load check_hardening \
+  give_the_hub_an_address cut_power_of_the_holder take_backup \
   lose_two_machines_and_rescue add_two_nodes recover_owner_key \
   lose_all_machines restore_onto_full_disk restore_hub restore_one_device remove_and_purge; do
   printf '\n=== %s (at %d s)\n' "${step//_/ }" "$SECONDS"

@@ -9,9 +9,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum as _};
 use roost_chaos::harness::{Logs, Release};
 use roost_chaos::load::Pace;
+use roost_chaos::nemesis::moves;
 use roost_chaos::{kill, membership, mixed, nemesis, upgrade};
 
 #[derive(Debug, Parser)]
@@ -41,6 +42,40 @@ enum Story {
     /// what is stored. Nodes get network namespaces and file systems of their own, which takes root; what
     /// the machine does not permit is skipped.
     Nemesis(NemesisArguments),
+    /// Fail a hub's IP address over in every way, and move the hub between six nodes, while devices
+    /// send to that address. Takes root.
+    Moves(MovesArguments),
+}
+
+#[derive(Debug, clap::Args)]
+struct MovesArguments {
+    /// The steps, in this order; all by default.
+    #[arg(long, value_delimiter = ',')]
+    steps: Vec<moves::Step>,
+    /// Devices in the registry that never connect.
+    #[arg(long, default_value_t = 1000)]
+    registered: usize,
+    /// Devices that send.
+    #[arg(long, default_value_t = 50)]
+    publishers: usize,
+    /// Messages per second of each of them.
+    #[arg(long, default_value_t = 10)]
+    rate: u32,
+    /// Megabytes of events that the hub has beforehand; the disk needs six times as much.
+    #[arg(long, default_value_t = 100)]
+    megabytes: u64,
+    /// For `roost hub move --rate`.
+    #[arg(long, default_value = "20MB")]
+    move_rate: String,
+    /// Only tell how long clients waited, whatever the goals.
+    #[arg(long)]
+    report_only: bool,
+    /// Folder for keys, configurations and data; what is in it is lost.
+    #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-moves"))]
+    data: PathBuf,
+    /// Runs with different tags can go on side by side; it is the third byte of all addresses.
+    #[arg(long, default_value_t = 26, value_parser = clap::value_parser!(u8).range(1..=254))]
+    tag: u8,
 }
 
 #[derive(Debug, clap::Args)]
@@ -213,6 +248,12 @@ async fn on_real_clusters(story: Story) -> anyhow::Result<ExitCode> {
             report.broken_promises().to_vec()
         }
         Story::Nemesis(arguments) => nemesis(&arguments.plan()).await?,
+        Story::Moves(arguments) => {
+            let report = Box::pin(moves::run(&arguments.plan())).await?;
+            let report = report.context("this machine permits no network namespaces")?;
+            println!("{report}");
+            report.broken_promises()
+        }
     };
     for promise in &broken {
         println!("BROKEN {promise}");
@@ -285,6 +326,25 @@ impl UpgradeArguments {
             folder: self.data,
             first_address: self.first_address,
         })
+    }
+}
+
+impl MovesArguments {
+    fn plan(self) -> moves::Plan {
+        moves::Plan {
+            steps: match self.steps.is_empty() {
+                true => moves::Step::value_variants().to_vec(),
+                false => self.steps,
+            },
+            registered: self.registered,
+            publishers: self.publishers,
+            rate: self.rate,
+            event_bytes: self.megabytes * 1_000_000,
+            move_rate: self.move_rate,
+            holds_goals: !self.report_only,
+            folder: self.data,
+            tag: self.tag,
+        }
     }
 }
 

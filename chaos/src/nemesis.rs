@@ -17,6 +17,7 @@ mod fault;
 mod goal;
 mod ground;
 mod history;
+pub mod moves;
 mod plan;
 mod report;
 mod scene;

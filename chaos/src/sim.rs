@@ -19,6 +19,7 @@ mod drill;
 mod history;
 mod hubs;
 mod invariant;
+mod lan;
 mod nemesis;
 mod network;
 mod node;

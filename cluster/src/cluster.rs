@@ -6,6 +6,8 @@
 //!                        hosting ◄─────────┤ opens and closes partition replicas
 //!                        membership ◄──────┤ leaders fit voters to placement, leadership to plan
 //!                        failover ◄── links│ campaigns when a leader's link breaks
+//!                        moves ◄───────────┤ the meta leader ends each phase of a move
+//!                        addresses ◄───────┘ holders renew their rights; the meta leader replaces lost ones
 //! ```
 
 use std::sync::{Arc, OnceLock};
@@ -31,7 +33,10 @@ use crate::storage::Storage;
 use crate::storage_error::StorageError;
 use crate::time::{Clocks, ClusterClock};
 use crate::transport::Transport;
-use crate::{blocking, bootstrap, clock_sync, failover, health, hosting, maintenance, membership};
+use crate::{
+    addresses, blocking, bootstrap, clock_sync, failover, health, hosting, maintenance, membership,
+    moves,
+};
 
 /// Why a node cannot take part.
 #[derive(Debug, thiserror::Error)]
@@ -109,6 +114,7 @@ impl Cluster {
                 leaving: Mutex::default(),
                 last_led: Mutex::default(),
                 server_certificates: Mutex::default(),
+                addresses: Default::default(),
                 failed: watch::channel(None).0,
                 stop: CancellationToken::new(),
                 config,
@@ -171,6 +177,7 @@ impl Cluster {
 
     /// Hands leadership over where a voter can take it, stops the replicas and flushes.
     pub async fn shutdown(&self) {
+        self.hand_over_addresses().await;
         membership::hand_over(&self.shared).await;
         self.shared.stop.cancel();
         for group in self.shared.groups() {
@@ -227,5 +234,7 @@ impl Shared {
         self.spawn(maintenance::watch_storage(self.clone()));
         self.spawn(health::run(self.clone()));
         self.spawn(failover::watch_links(self.clone()));
+        self.spawn(moves::run(self.clone()));
+        self.spawn(addresses::replace_lost_holders(self.clone()));
     }
 }

@@ -113,6 +113,14 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
     }
 }
 
+/// Whether a majority of a group's voters, this node among them, has lost its link to a node.
+pub(crate) async fn is_lost_by_majority(shared: &Shared, group: &Group, lost: NodeId) -> bool {
+    let mut others = group.voters();
+    others.retain(|node| *node != shared.me && *node != lost);
+    let confirmed = ask_lost_link(shared, lost, others).await;
+    !shared.reaches(lost) && majority_lost(group, shared.me, &confirmed.into_iter().collect())
+}
+
 fn majority_lost(group: &Group, me: NodeId, confirmed: &BTreeMap<NodeId, Candidacies>) -> bool {
     let voters = group.voters();
     let lost = voters

@@ -17,7 +17,7 @@ use crate::group::Group;
 use crate::hosted_unit::HostedUnit;
 use crate::hub_admin::FIRST_ELECTIONS;
 use crate::ids::partition_group;
-use crate::membership::{caught_up, leads};
+use crate::membership::{has_log, leads};
 use crate::meta::UnitRecord;
 use crate::metrics;
 use crate::shared::{Cluster, Shared};
@@ -136,10 +136,7 @@ impl Shared {
     /// How many of the nodes that should hold a copy of a group, which this node leads, lack it or some of its log.
     fn copies_behind(&self, group: &Group, wanted: &[NodeId]) -> usize {
         let voters = group.voters();
-        let is_whole = |node: &NodeId| {
-            let reached = || self.network.is_up(*node) && caught_up(group, node.get());
-            voters.contains(node) && (*node == self.me || reached())
-        };
+        let is_whole = |node: &NodeId| voters.contains(node) && has_log(self, group, *node);
         wanted.iter().filter(|node| !is_whole(node)).count()
     }
 
@@ -201,6 +198,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         for (id, record) in &meta.units {
             if let Some(unit) = shared.unit(*id) {
                 measure_hub(&shared, &unit, record);
+                let name = &record.settings.configuration.name;
+                let own = meta
+                    .addresses_of(*id)
+                    .map(|(ip, _)| shared.addresses.state(ip));
+                metrics::addresses(name, own.collect());
+                metrics::moving(name, meta.move_of(*id).is_some());
             }
         }
     }

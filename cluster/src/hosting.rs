@@ -30,7 +30,7 @@ use crate::hosted_unit::HostedUnit;
 use crate::ids::{FIRST_UNIT, partition_group};
 use crate::membership::leads;
 use crate::message_kinds;
-use crate::meta::UnitRecord;
+use crate::meta::{MetaState, UnitRecord};
 use crate::partition::{Hosted, PartitionHandle};
 use crate::proposer::Proposer;
 use crate::raft::encoding::Malformed;
@@ -54,6 +54,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
     let mut tick = tokio::time::interval(RECHECK);
     let eraser = Eraser::start(&shared);
+    let mut stored = eraser::stored_hubs(&shared).await;
     loop {
         shared.update_peers();
         let state = meta.borrow_and_update().clone();
@@ -63,8 +64,17 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 .last_unit_at_start
                 .get_or_init(|| shared.meta_state().last_unit);
             for (id, record) in &state.units {
-                if let Some(unit) = shared.unit(*id) {
-                    reconcile(&shared, &unit, record).await;
+                let Some(unit) = shared.unit(*id) else {
+                    continue;
+                };
+                match reconcile(&shared, &state, &unit, record).await {
+                    Err(reason) => return shared.fail(reason),
+                    Ok(Presence::Here) => drop(stored.insert(*id)),
+                    Ok(Presence::Gone) => {
+                        if stored.contains(id) && eraser::erase_moved_hub(&shared, *id).await {
+                            stored.remove(id);
+                        }
+                    }
                 }
             }
         }
@@ -75,30 +85,48 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-async fn reconcile(shared: &Shared, unit: &HostedUnit, record: &UnitRecord) {
+/// Whether this node has a part in a hub.
+enum Presence {
+    Here,
+    /// It is to have no replica, has none open, and none has a log on its disk.
+    Gone,
+}
+
+/// Fails with the reason why the node must end.
+async fn reconcile(
+    shared: &Shared,
+    meta: &MetaState,
+    unit: &HostedUnit,
+    record: &UnitRecord,
+) -> Result<Presence, String> {
     let stored = LazyLock::new(|| shared.storage.log.groups());
-    for (number, replicas) in record.placement.iter().enumerate() {
+    let mut presence = Presence::Gone;
+    for number in 0..record.placement.len() {
         let id = PartitionId(number as u16);
         let group = partition_group(unit.id, id);
-        let wanted = replicas.contains(&shared.me);
+        let cannot_open = |error| format!("cannot open {}: {error}", meta.group_name(group));
+        let wanted = meta.members(unit.id, id).contains(&shared.me);
         match unit.replica(id) {
-            None if wanted || (stored.contains(&group) && has_entries(shared, group)) => {
+            None if wanted
+                || (stored.contains(&group)
+                    && has_entries(shared, group).map_err(cannot_open)?) =>
+            {
                 let initial = record.initial.get(number).cloned().unwrap_or_default();
-                if let Err(error) = open(shared, unit, id, initial).await {
-                    let name = shared.meta_state().group_name(group);
-                    return shared.fail(format!("cannot open {name}: {error}"));
-                }
+                open(shared, unit, id, initial).await.map_err(cannot_open)?;
             }
+            None => continue,
             Some(partition) if !wanted => close_when_released(shared, unit, partition).await,
-            _ => {}
+            Some(_) => {}
         }
+        presence = Presence::Here;
     }
+    Ok(presence)
 }
 
 /// Whether the log of a replica is on this node's disk: it was not let go before the node stopped.
-fn has_entries(shared: &Shared, group: GroupId) -> bool {
-    let log = shared.storage.log.group(group);
-    log.is_ok_and(|log| !LogStore::new(log).is_empty())
+fn has_entries(shared: &Shared, group: GroupId) -> io::Result<bool> {
+    let log = shared.storage.log.group(group).map_err(io::Error::other)?;
+    Ok(!LogStore::new(log).is_empty())
 }
 
 async fn open(
@@ -111,10 +139,7 @@ async fn open(
     let (publish, appended) = watch::channel(SequenceNumber(0));
     let (meta, hub) = (shared.meta_state.clone(), unit.id);
     let settings = PartitionSettings {
-        hub_label: Arc::new(move || {
-            let name = meta.borrow().hub_name(hub).cloned();
-            name.map(String::from).unwrap_or_default()
-        }),
+        hub_label: Arc::new(move || meta.borrow().hub_label(hub)),
         on_append: Arc::new(move |next| {
             publish.send_replace(next);
         }),

@@ -94,7 +94,7 @@ impl Hub {
 
     /// Its name for the label `hub` of metrics and log lines; empty when it has none.
     pub fn label(&self) -> String {
-        self.name().map(String::from).unwrap_or_default()
+        self.shared().meta_state.borrow().hub_label(self.id())
     }
 
     /// The replica of a partition, if this node hosts one.

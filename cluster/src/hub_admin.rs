@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use futures::future::join_all;
-use roost_model::{Level, Permissions, SharedAccessPolicy, SymmetricKey, UnitId};
+use roost_model::{Level, NodeId, Permissions, SharedAccessPolicy, SymmetricKey, UnitId};
 use tokio::time::{sleep, timeout};
 
 use crate::ids::partition_group;
 use crate::message_kinds;
-use crate::meta::{HubCertificate, MetaCommand, MetaOutcome, MetaRejection, MetaState, NewUnit};
+use crate::meta::{
+    HubCertificate, MetaCommand, MetaOutcome, MetaRejection, MetaState, NewUnit, PlacementCommand,
+};
 use crate::propose::MetaUnavailable;
 use crate::refusal::{MALFORMED, NOT_READY, refused};
 use crate::rpc::Refused;
@@ -30,7 +32,7 @@ const RECHECK: Duration = Duration::from_millis(50);
 /// Why the hubs are as before, or it is not known whether they are.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HubAdminError {
-    /// Nodes may still go back to a release that knows one hub only.
+    /// Nodes may still go back to a release that does not know the change.
     #[error(
         "the cluster's upgrade is not finished: when all nodes run this release, run `roost cluster upgrade`"
     )]
@@ -41,6 +43,9 @@ pub enum HubAdminError {
     /// The meta group did not answer.
     #[error(transparent)]
     Unavailable(#[from] MetaUnavailable),
+    /// The nodes cannot do it as they are: one is down, lacks room, or cannot hold an address.
+    #[error("{0}")]
+    Impossible(String),
 }
 
 /// A random key for [`Cluster::set_cluster_key`].
@@ -61,11 +66,29 @@ impl Cluster {
     /// # Errors
     /// [`HubAdminError`], as when another hub has one of its names or the cluster has no key of its own.
     pub async fn create_hub(&self, unit: NewUnit) -> Result<UnitId, HubAdminError> {
+        self.create_hub_on(unit, BTreeSet::new()).await
+    }
+
+    /// The same for a hub that lives on these nodes only; on any if there are none.
+    ///
+    /// # Errors
+    /// As [`Cluster::create_hub`], and for unknown or too few nodes.
+    pub async fn create_hub_on(
+        &self,
+        unit: NewUnit,
+        home: BTreeSet<NodeId>,
+    ) -> Result<UnitId, HubAdminError> {
         let name = unit.settings.configuration.name.clone();
-        let is_up = |node| node == self.shared.me || self.shared.network.is_up(node);
-        self.shared.meta_state().check_majorities(&unit, is_up)?;
-        self.change_hubs(MetaCommand::CreateUnit(Box::new(unit)))
-            .await?;
+        self.shared.record_usage().await;
+        let is_up = |node| self.shared.reaches(node);
+        self.shared
+            .meta_state()
+            .check_majorities(&unit, &home, is_up)?;
+        self.change_hubs(match home.is_empty() {
+            true => MetaCommand::CreateUnit(Box::new(unit)),
+            false => MetaCommand::Placement(PlacementCommand::CreateUnitOn(Box::new(unit), home)),
+        })
+        .await?;
         let lagging =
             || MetaUnavailable("the hub was created, but this node has not heard of it".to_owned());
         let id = self
@@ -111,12 +134,17 @@ impl Cluster {
             .await
     }
 
-    async fn change_hubs(&self, command: MetaCommand) -> Result<(), HubAdminError> {
-        let shared = self.shared();
-        // The level may have been raised a moment ago, through another node.
-        if !shared.await_meta(|meta| meta.level >= Level::HUBS).await {
-            return Err(HubAdminError::UpgradeUnfinished);
+    pub(crate) async fn require_level(&self, level: Level) -> Result<(), HubAdminError> {
+        // It may have been raised a moment ago, through another node.
+        match self.shared.await_meta(|meta| meta.level >= level).await {
+            true => Ok(()),
+            false => Err(HubAdminError::UpgradeUnfinished),
         }
+    }
+
+    pub(crate) async fn change_hubs(&self, command: MetaCommand) -> Result<(), HubAdminError> {
+        let shared = self.shared();
+        self.require_level(command.level()).await?;
         match shared.propose_meta(command).await? {
             MetaOutcome::Rejected(rejection) => return Err(rejection.into()),
             MetaOutcome::Revised(revision) => shared.await_revision_everywhere(revision).await,
@@ -130,7 +158,7 @@ impl Cluster {
 
 impl Shared {
     /// Whether this node's meta state meets a condition within [`APPLY`].
-    async fn await_meta(&self, condition: impl Fn(&MetaState) -> bool) -> bool {
+    pub(crate) async fn await_meta(&self, condition: impl Fn(&MetaState) -> bool) -> bool {
         let mut meta = self.meta_state.clone();
         let met = timeout(APPLY, meta.wait_for(|meta| condition(meta))).await;
         matches!(met, Ok(Ok(_)))

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use roost_engine::GroupId;
 use roost_model::{Level, NodeId};
 
 use crate::reading::barrier;
@@ -10,8 +11,8 @@ use crate::refusal::{MALFORMED, NOT_READY, refused};
 use crate::rpc::{Acceptor, Refused, Responder, Stream};
 use crate::shared::{Cluster, Shared};
 use crate::{
-    backup, bootstrap, clock_sync, comparing, confirm, failover, hosting, hub_admin, membership,
-    message_kinds, removal, server_certificates,
+    addresses, backup, bootstrap, clock_sync, comparing, confirm, failover, hosting, hub_admin,
+    membership, message_kinds, moves, removal, server_certificates, usage,
 };
 
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
@@ -55,14 +56,25 @@ impl Acceptor for Inbound {
         let server = shared.server.clone();
         match kind {
             message_kinds::APPEND_STREAM => {
-                tokio::spawn(async move { server.append_stream(header, stream).await });
+                let rate_of = rate_of(&shared);
+                tokio::spawn(async move { server.append_stream(header, stream, rate_of).await });
             }
             message_kinds::SNAPSHOT => {
-                tokio::spawn(async move { server.snapshot(header, stream).await });
+                let rate_of = rate_of(&shared);
+                tokio::spawn(async move { server.snapshot(header, stream, rate_of).await });
+            }
+            message_kinds::CONNECTIONS => {
+                tokio::spawn(addresses::receive_connections(shared, header, stream));
             }
             _ => on_hub_stream(&Cluster { shared }, from, kind, header, stream),
         }
     }
+}
+
+/// Holds the cluster weakly, too: a replica keeps the stream of its requests.
+fn rate_of(shared: &Arc<Shared>) -> impl Fn(GroupId) -> Option<u64> + use<> {
+    let shared = Arc::downgrade(shared);
+    move |group| moves::copy_rate(&*shared.upgrade()?, group)
 }
 
 /// Calls whose answers have to wait for something.
@@ -80,6 +92,8 @@ async fn answer_slow_call(
             .map_err(|error| refused(MALFORMED, error)),
         message_kinds::META_PROPOSE => shared.propose_meta_here(payload).await,
         message_kinds::AWAIT_REVISION => hub_admin::answer_await_revision(shared, payload).await,
+        message_kinds::USAGE => usage::answer_usage(shared, payload).await,
+        message_kinds::ADDRESSES => addresses::answer(shared, from, payload).await,
         _ => {
             let lost = |node| node != shared.me && !shared.network.is_up(node);
             shared.server.call(kind, payload, lost).await

@@ -45,6 +45,7 @@ impl Cluster {
                 reason,
             });
         }
+        shared.record_usage().await;
         match self.propose_meta(MetaCommand::Join { node, address }).await {
             Ok(MetaOutcome::Rejected(rejection)) => Err(JoinError::Rejected(rejection)),
             Ok(_) => Ok(()),

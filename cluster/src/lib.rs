@@ -5,6 +5,7 @@
 //! it leads ([`PartitionHandle`]) and carries messages between nodes ([`rpc`]), Raft's as well as those of the layer
 //! above ([`Service`]).
 
+mod addresses;
 mod backup;
 pub mod blocking;
 mod bootstrap;
@@ -24,11 +25,14 @@ mod hub_admin;
 mod ids;
 mod inbound;
 mod joining;
+mod keeper;
+mod local_addresses;
 mod maintenance;
 mod membership;
 mod message_kinds;
 mod meta;
 mod metrics;
+mod moves;
 mod node_jitter;
 mod partition;
 mod placement;
@@ -54,7 +58,9 @@ mod survey;
 mod time;
 pub mod transport;
 mod upgrade;
+mod usage;
 
+pub use addresses::{ADDRESS_RIGHT, AddressStatus};
 pub use backup::{BackupPart, BackupUnavailable, HubRecord};
 pub use clock::{Clock, SystemClock};
 pub use cluster::StartError;
@@ -66,10 +72,13 @@ pub use hub::Hub;
 pub use hub_admin::{CLUSTER_KEY_NAME, HubAdminError, new_cluster_key};
 pub use ids::{FIRST_UNIT, partition_group};
 pub use joining::JoinError;
+pub use keeper::{AddressKeeper, ClientConnection, KeeperError, Kept, MAX_LISTED_CONNECTIONS};
 pub use meta::{
-    AccessCommand, HubCertificate, HubSettings, MetaCommand, MetaOutcome, MetaRejection, MetaState,
-    NewUnit, NodeRecord, UnitRecord,
+    AccessCommand, AddressCommand, AddressRecord, HubCertificate, HubSettings, MetaCommand,
+    MetaOutcome, MetaRejection, MetaState, Move, MovePhase, NewUnit, NodeRecord, PlacementCommand,
+    UnitRecord, Usage,
 };
+pub use moves::{DEFAULT_MOVE_RATE, MoveProgress};
 pub use partition::PartitionHandle;
 pub use propose::MetaUnavailable;
 pub use proposer::{Exceptions, ProposeError};

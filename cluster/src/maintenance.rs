@@ -124,7 +124,7 @@ impl LogChecks {
 }
 
 /// Gives the disk back what purged entries take up in files.
-async fn compact_log(shared: &Shared) {
+pub(crate) async fn compact_log(shared: &Shared) {
     let log = shared.storage.log.clone();
     if let Ok(Err(error)) = blocking::run(move || log.tidy()).await {
         tracing::warn!(%error, "the files of the log could not be made smaller");

@@ -49,6 +49,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let led = partitions
             .iter()
             .filter(|partition| leads(&partition.inner.group));
+        let fits = led.clone().map(async |partition| {
+            let (unit, id) = (partition.unit(), partition.id());
+            let (voters, members) = (meta.replicas(unit, id), meta.members(unit, id));
+            fit_members(&shared, &partition.inner.group, voters, &members).await;
+        });
+        let fits: Vec<_> = fits.collect();
         let led: Vec<_> = led
             .map(|partition| {
                 (
@@ -57,9 +63,6 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 )
             })
             .collect();
-        let fits = led
-            .iter()
-            .map(|(group, replicas)| fit_members(&shared, group, replicas, replicas));
         join_all(fits).await;
         let busy = catching_up(&shared, &led);
         // One at a time: writes wait meanwhile, for longer when there are more.
@@ -152,7 +155,7 @@ async fn try_fit_members(shared: &Shared, group: &Group, voters: &[NodeId], memb
     }
     let ready = wanted
         .iter()
-        .all(|id| current.contains(id) || caught_up(group, *id));
+        .all(|id| current.contains(id) || has_log(shared, group, NodeId(*id)));
     let unwanted: BTreeSet<u64> = known
         .iter()
         .copied()
@@ -181,6 +184,11 @@ fn has_exactly_voters(group: &Group, wanted: &BTreeSet<u64>) -> bool {
     let metrics = metrics.borrow_watched();
     let sets = metrics.membership_config.membership().get_joint_config();
     matches!(sets.as_slice(), [only] if only == wanted)
+}
+
+/// Whether a node is there and has the log of a group that this node leads.
+pub(crate) fn has_log(shared: &Shared, group: &Group, node: NodeId) -> bool {
+    node == shared.me || (shared.network.is_up(node) && caught_up(group, node.get()))
 }
 
 pub(crate) fn caught_up(group: &Group, node: u64) -> bool {
@@ -214,15 +222,23 @@ async fn transfer_to_preferred(
     replicas: &[NodeId],
     busy: &BTreeSet<NodeId>,
 ) -> bool {
-    let Some(preferred) = replicas.first().copied() else {
-        return false;
+    let (meta, voters) = (shared.meta_state(), group.voters());
+    // A leader that is to go does not wait for the preferred one.
+    let heirs = if replicas.contains(&shared.me) {
+        1
+    } else {
+        replicas.len()
     };
-    let voter = group.voters().contains(&preferred);
-    let ready = preferred != shared.me
-        && voter
-        && !busy.contains(&preferred)
-        && is_serving(&shared.meta_state(), preferred);
-    ready && transfer(group, preferred).await
+    let heir = replicas.iter().take(heirs).find(|node| {
+        **node != shared.me
+            && voters.contains(node)
+            && !busy.contains(node)
+            && is_serving(&meta, **node)
+    });
+    match heir {
+        Some(heir) => transfer(group, *heir).await,
+        None => false,
+    }
 }
 
 /// Whether a voter can take leadership now. What it had before it went away does not count: a node that

@@ -34,6 +34,10 @@ pub(crate) const AWAIT_REVISION: u8 = 15;
 pub(crate) const SERVICE_CALL: u8 = 16;
 /// Call: which certificates do the peer's listeners show to clients? Since level 3.
 pub(crate) const SERVER_CERTIFICATES: u8 = 18;
+/// Call: how full is the peer's disk, and how large and busy are its replicas? Since level 4.
+pub(crate) const USAGE: u8 = 19;
+/// Call: a question about the addresses of hubs. Since level 4.
+pub(crate) const ADDRESSES: u8 = 20;
 
 /// Stream: append requests of a group and their answers, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
@@ -41,6 +45,8 @@ pub(crate) const APPEND_STREAM: u8 = 1;
 pub(crate) const SNAPSHOT: u8 = 2;
 /// Stream: a part of a backup, from the peer to the caller. Since level 2.
 pub(crate) const BACKUP: u8 = 3;
+/// Stream: the connections to an address that the caller holds. Since level 4.
+pub(crate) const CONNECTIONS: u8 = 4;
 /// Stream: one of the layer above.
 pub(crate) const SERVICE_STREAM: u8 = 16;
 

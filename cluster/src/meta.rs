@@ -7,6 +7,7 @@ mod access;
 mod command;
 mod machine;
 mod outcome;
+mod records;
 #[cfg(test)]
 pub(crate) mod samples;
 mod settings;
@@ -14,9 +15,10 @@ mod state;
 mod version;
 
 pub use access::AccessCommand;
-pub use command::{MetaCommand, NewUnit};
+pub use command::{AddressCommand, MetaCommand, NewUnit, PlacementCommand};
 pub(crate) use machine::{MetaMachine, decode_command, encode_command};
 pub use outcome::{MetaOutcome, MetaRejection};
+pub use records::{AddressRecord, Move, MovePhase, Usage};
 pub use settings::{HubCertificate, HubSettings};
 pub use state::{MetaState, NodeRecord, UnitRecord};
 pub(crate) use version::{VERSION, decode_since, version_of};

@@ -8,6 +8,8 @@ use metrics::{
 };
 use roost_model::{HubName, NodeId, PartitionId, Timestamp};
 
+use crate::local_addresses::AddressState;
+
 pub(crate) fn describe() {
     describe_counter!(
         "roost_raft_entries_proposed_total",
@@ -50,6 +52,7 @@ pub(crate) fn describe() {
         "partitions that this node leads with a majority of their voters in reach"
     );
     describe_hub();
+    describe_moves();
     describe_gauge!(
         "roost_clock_offset_seconds",
         Unit::Seconds,
@@ -100,6 +103,44 @@ fn describe_hub() {
     );
 }
 
+fn describe_moves() {
+    describe_gauge!(
+        "roost_hub_moving",
+        Unit::Count,
+        "1 while the hub moves to other nodes"
+    );
+    describe_counter!(
+        "roost_raft_snapshot_received_bytes_total",
+        Unit::Bytes,
+        "bytes of snapshots that this node took in"
+    );
+    describe_gauge!(
+        "roost_addresses",
+        Unit::Count,
+        "addresses of the hub, wherever they are"
+    );
+    describe_gauge!(
+        "roost_addresses_held",
+        Unit::Count,
+        "addresses of the hub that this node holds"
+    );
+    describe_gauge!(
+        "roost_addresses_in_conflict",
+        Unit::Count,
+        "addresses of this node for which another machine answers"
+    );
+    describe_counter!(
+        "roost_addresses_taken_total",
+        Unit::Count,
+        "times that this node took an address"
+    );
+    describe_counter!(
+        "roost_connections_tickled_total",
+        Unit::Count,
+        "connections to lost holders whose clients this node told"
+    );
+}
+
 /// `offsets` are those of nodes that were just heard, in milliseconds.
 pub(crate) fn clock_offsets<'a>(
     nodes: impl Iterator<Item = &'a NodeId>,
@@ -129,10 +170,44 @@ pub(crate) fn identities(hub: &HubName, led: u64, allowed: u64) {
     gauge!("roost_identities_allowed", &hub).set(allowed as f64);
 }
 
+/// `states` has this node's state of each of the hub's addresses; none for those of other nodes.
+pub(crate) fn addresses(hub: &HubName, states: Vec<Option<AddressState>>) {
+    let hub = [("hub", hub.to_string())];
+    let count = |is: fn(&AddressState) -> bool| {
+        states.iter().flatten().filter(|state| is(state)).count() as f64
+    };
+    gauge!("roost_addresses", &hub).set(states.len() as f64);
+    gauge!("roost_addresses_held", &hub).set(count(AddressState::is_held));
+    gauge!("roost_addresses_in_conflict", &hub).set(count(AddressState::has_stranger));
+}
+
+pub(crate) fn moving(hub: &HubName, is_moving: bool) {
+    gauge!("roost_hub_moving", "hub" => hub.to_string()).set(u8::from(is_moving));
+}
+
+pub(crate) fn address_taken(hub: &str, was_handed_over: bool) {
+    let after = if was_handed_over {
+        "hand_over"
+    } else {
+        "probes"
+    };
+    counter!("roost_addresses_taken_total", "hub" => hub.to_owned(), "after" => after).increment(1);
+}
+
+pub(crate) fn connections_tickled(count: usize) {
+    counter!("roost_connections_tickled_total").increment(count as u64);
+}
+
+pub(crate) fn snapshot_bytes_received(bytes: u64) {
+    counter!("roost_raft_snapshot_received_bytes_total").increment(bytes);
+}
+
 /// Zeroes the gauges of a name that no hub has any more: an alert on them would never end.
 pub(crate) fn forget_hub(hub: &HubName, partition_count: u16) {
     partitions(hub, 0, 0, 0);
     identities(hub, 0, 0);
+    addresses(hub, Vec::new());
+    moving(hub, false);
     (0..partition_count).for_each(|number| dated_ahead(hub, PartitionId(number), Duration::ZERO));
 }
 

@@ -1,105 +1,123 @@
 //! Which nodes hold which partition: a pure plan, the same on every node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use roost_model::NodeId;
 
-/// The nodes that a hub may use, and how much of other hubs each one has.
+/// The nodes, and how much of other hubs each one has.
 #[derive(Debug, Clone)]
 pub(crate) struct Load {
+    /// The sum of the weights of each node's replicas.
     replicas: BTreeMap<NodeId, usize>,
+    /// The same for the partitions that it should lead.
     leads: BTreeMap<NodeId, usize>,
+    /// Nodes that get a further replica only if no other node can take it.
+    full: BTreeSet<NodeId>,
 }
 
 // === impl Load ===
 
 impl Load {
-    pub(crate) fn new(nodes: impl Iterator<Item = NodeId>) -> Load {
+    pub(crate) fn new(nodes: impl Iterator<Item = NodeId>, full: BTreeSet<NodeId>) -> Load {
         let replicas: BTreeMap<_, _> = nodes.map(|node| (node, 0)).collect();
         Load {
             leads: replicas.clone(),
             replicas,
+            full,
         }
     }
 
-    /// Counts the placement of one more hub.
-    pub(crate) fn add(&mut self, placement: &[Vec<NodeId>]) {
+    /// Counts the placement of one more hub, each replica with this weight.
+    pub(crate) fn add(&mut self, placement: &[Vec<NodeId>], weight: usize) {
         for node in placement.iter().flatten() {
-            self.replicas.entry(*node).and_modify(|count| *count += 1);
+            self.replicas.entry(*node).and_modify(|sum| *sum += weight);
         }
         for node in placement.iter().filter_map(|replicas| replicas.first()) {
-            self.leads.entry(*node).and_modify(|count| *count += 1);
+            self.leads.entry(*node).and_modify(|sum| *sum += weight);
         }
     }
-}
 
-/// Fits `current` to the nodes: gone nodes leave, missing replicas are filled, and replicas move
-/// from the fullest to the emptiest node while that evens things out. As few replicas move as
-/// that takes. The first node of each list is the preferred leader; those are spread evenly too.
-pub(crate) fn plan(current: &[Vec<NodeId>], others: &Load, replication: u8) -> Vec<Vec<NodeId>> {
-    let wanted = usize::from(replication).min(others.replicas.len());
-    let mut plan: Vec<Vec<NodeId>> = current
-        .iter()
-        .map(|replicas| {
+    /// Fits `current` to the nodes of `home`, or to all if that is empty: other nodes leave, missing replicas are
+    /// filled, and replicas move from the heaviest to the lightest node while that evens things out. As few replicas
+    /// move as that takes. The first node of each list is the preferred leader; those are spread evenly too.
+    pub(crate) fn plan(
+        &self,
+        current: &[Vec<NodeId>],
+        home: &BTreeSet<NodeId>,
+        replication: u8,
+        weight: usize,
+    ) -> Vec<Vec<NodeId>> {
+        let mut load = self.confined(home, current, replication);
+        let wanted = usize::from(replication).min(load.replicas.len());
+        let mut plan = current.to_vec();
+        for replicas in &mut plan {
+            replicas.retain(|node| load.replicas.contains_key(node));
+            replicas.truncate(wanted);
+        }
+        load.add(&plan, weight);
+        load.fill(&mut plan, wanted, weight);
+        load.even_out(&mut plan, weight);
+        spread_leaders(&mut plan, self);
+        plan
+    }
+
+    /// The nodes of `home`. Where removals have left too few for all copies, others stand in: those that do so already,
+    /// then the lightest.
+    fn confined(&self, home: &BTreeSet<NodeId>, current: &[Vec<NodeId>], replication: u8) -> Load {
+        let mut confined = self.clone();
+        if !home.is_empty() {
+            let (own, mut others): (Vec<NodeId>, Vec<NodeId>) =
+                self.replicas.keys().partition(|node| home.contains(node));
+            let is_used = |node: &NodeId| current.iter().any(|replicas| replicas.contains(node));
+            others.sort_by_key(|node| (!is_used(node), self.rank(*node)));
+            others.truncate(usize::from(replication).saturating_sub(own.len()));
+            confined
+                .replicas
+                .retain(|node, _| own.contains(node) || others.contains(node));
+        }
+        confined
+    }
+
+    /// The lowest gets the next replica.
+    fn rank(&self, node: NodeId) -> (bool, usize, NodeId) {
+        (self.full.contains(&node), self.replicas[&node], node)
+    }
+
+    fn fill(&mut self, plan: &mut [Vec<NodeId>], wanted: usize, weight: usize) {
+        for replicas in plan {
+            while replicas.len() < wanted {
+                let free = self.replicas.keys().filter(|node| !replicas.contains(node));
+                let Some((.., node)) = free.map(|node| self.rank(*node)).min() else {
+                    break;
+                };
+                replicas.push(node);
+                *self.replicas.entry(node).or_default() += weight;
+            }
+        }
+    }
+
+    fn even_out(&mut self, plan: &mut [Vec<NodeId>], weight: usize) {
+        loop {
+            let holders = plan.iter().flatten();
+            let heaviest = holders.map(|node| (self.replicas[node], *node)).max();
+            let lightest = self.replicas.keys().map(|node| self.rank(*node)).min();
+            let (Some((most, from)), Some((false, least, to))) = (heaviest, lightest) else {
+                return;
+            };
+            if most <= least + weight {
+                return;
+            }
+            let movable = plan
+                .iter_mut()
+                .find(|replicas| replicas.contains(&from) && !replicas.contains(&to));
+            let Some(replicas) = movable else { return };
             replicas
-                .iter()
-                .copied()
-                .filter(|node| others.replicas.contains_key(node))
-                .collect()
-        })
-        .collect();
-    plan.iter_mut()
-        .for_each(|replicas| replicas.truncate(wanted));
-    fill(&mut plan, others, wanted);
-    even_out(&mut plan, others);
-    spread_leaders(&mut plan, others);
-    plan
-}
-
-/// Replicas on each node: those of the other hubs, and those of this plan.
-fn load(plan: &[Vec<NodeId>], others: &Load) -> BTreeMap<NodeId, usize> {
-    let mut load = others.clone();
-    load.add(plan);
-    load.replicas
-}
-
-fn fill(plan: &mut [Vec<NodeId>], others: &Load, wanted: usize) {
-    let mut load = load(plan, others);
-    for replicas in plan {
-        while replicas.len() < wanted {
-            let emptiest = load
-                .iter()
-                .filter(|(node, _)| !replicas.contains(node))
-                .min_by_key(|(node, count)| (**count, **node))
-                .map(|(node, _)| *node);
-            let Some(node) = emptiest else { break };
-            replicas.push(node);
-            *load.entry(node).or_default() += 1;
+                .iter_mut()
+                .filter(|node| **node == from)
+                .for_each(|node| *node = to);
+            self.replicas.insert(from, most - weight);
+            self.replicas.insert(to, least + weight);
         }
-    }
-}
-
-fn even_out(plan: &mut [Vec<NodeId>], others: &Load) {
-    let mut load = load(plan, others);
-    loop {
-        let fullest = load.iter().max_by_key(|(node, count)| (**count, **node));
-        let emptiest = load.iter().min_by_key(|(node, count)| (**count, **node));
-        let (Some((&from, &most)), Some((&to, &least))) = (fullest, emptiest) else {
-            return;
-        };
-        if most <= least + 1 {
-            return;
-        }
-        let movable = plan
-            .iter_mut()
-            .find(|replicas| replicas.contains(&from) && !replicas.contains(&to));
-        let Some(replicas) = movable else { return };
-        replicas
-            .iter_mut()
-            .filter(|node| **node == from)
-            .for_each(|node| *node = to);
-        load.insert(from, most - 1);
-        load.insert(to, least + 1);
     }
 }
 
@@ -124,7 +142,16 @@ mod tests {
     use super::*;
 
     fn nodes(ids: &[u64]) -> Load {
-        Load::new(ids.iter().map(|id| NodeId(*id)))
+        Load::new(ids.iter().map(|id| NodeId(*id)), BTreeSet::new())
+    }
+
+    fn plan(current: &[Vec<NodeId>], others: &Load, replication: u8) -> Vec<Vec<NodeId>> {
+        others.plan(current, &BTreeSet::new(), replication, 1)
+    }
+
+    fn used(plan: &[Vec<NodeId>]) -> Vec<u64> {
+        let used: BTreeSet<u64> = plan.iter().flatten().map(|node| node.get()).collect();
+        used.into_iter().collect()
     }
 
     fn leads(plan: &[Vec<NodeId>], node: u64) -> usize {
@@ -174,5 +201,32 @@ mod tests {
         for (old, new) in before.iter().zip(&after) {
             assert!(old.iter().filter(|node| !new.contains(node)).count() <= 1);
         }
+    }
+
+    #[test]
+    fn a_new_hub_avoids_the_nodes_of_a_heavy_one_however_few_replicas_that_has() {
+        let mut load = nodes(&[1, 2, 3, 4, 5, 6]);
+        load.add(&[[1, 2, 3].map(NodeId).into()], 50);
+        load.add(&vec![[4, 5, 6].map(NodeId).into(); 16], 1);
+        assert_eq!(used(&plan(&vec![Vec::new(); 4], &load, 3)), [4, 5, 6]);
+    }
+
+    #[test]
+    fn a_node_with_a_full_disk_gets_replicas_only_where_no_other_can_take_them() {
+        let mut load = nodes(&[1, 2, 3, 4]);
+        load.full.insert(NodeId(2));
+        assert_eq!(used(&plan(&vec![Vec::new(); 4], &load, 3)), [1, 3, 4]);
+        assert_eq!(used(&plan(&vec![Vec::new(); 4], &load, 4)), [1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn a_stand_in_for_a_removed_node_of_a_home_stays_when_a_lighter_node_comes() {
+        let home = [4, 5, 6].map(NodeId).into();
+        let before = nodes(&[2, 3, 4, 5, 6]).plan(&vec![Vec::new(); 4], &home, 3, 1);
+        assert_eq!(used(&before), [4, 5, 6]);
+        let without = nodes(&[2, 3, 4, 5]).plan(&before, &home, 3, 1);
+        assert_eq!(used(&without), [2, 4, 5]);
+        let later = nodes(&[1, 2, 3, 4, 5]).plan(&without, &home, 3, 1);
+        assert_eq!(used(&later), [2, 4, 5]);
     }
 }

@@ -19,6 +19,7 @@ pub(crate) mod snapshot;
 pub(crate) mod state_machine;
 #[cfg(test)]
 mod suite;
+mod throttle;
 pub(crate) mod types;
 
 pub(crate) type Raft = openraft::Raft<types::TypeConfig, state_machine::StateMachine>;

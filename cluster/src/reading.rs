@@ -37,7 +37,7 @@ impl Hub {
         let shared = self.shared();
         let local = self.partition(partition)?;
         let meta = shared.meta_state();
-        let stays = meta.replicas(self.id(), partition).contains(&shared.me);
+        let stays = meta.members(self.id(), partition).contains(&shared.me);
         if !stays || !local.inner.group.voters().contains(&shared.me) {
             return None;
         }
@@ -51,7 +51,7 @@ impl Hub {
     pub fn other_replicas(&self, partition: PartitionId) -> Vec<NodeId> {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let replicas = meta.replicas(self.id(), partition).iter().copied();
+        let replicas = meta.members(self.id(), partition).into_iter();
         let others = replicas.filter(|node| *node != shared.me && shared.network.is_up(*node));
         let turn = shared.me.get() as usize + usize::from(partition.get());
         in_order(others.collect(), self.leader_hint(partition), turn)

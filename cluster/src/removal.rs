@@ -85,6 +85,7 @@ impl Cluster {
     /// seconds; nothing has changed then.
     pub async fn remove_node(&self, node: NodeId) -> Result<(), RemovalError> {
         let shared = self.shared();
+        shared.record_usage().await;
         let deadline = Instant::now() + PATIENCE;
         loop {
             let error = match shared.try_remove(node).await {
@@ -169,9 +170,7 @@ impl Shared {
             .map(|set| set.iter().copied().map(NodeId).collect())
             .collect();
         let reached = voters.iter().flatten().copied();
-        let has_log = |node: NodeId| membership::caught_up(group, node.get());
-        let reached = reached
-            .filter(|node| *node == self.me || (self.network.is_up(*node) && has_log(*node)));
+        let reached = reached.filter(|node| membership::has_log(self, group, *node));
         Led {
             group: group.id.0,
             reached: reached.collect(),

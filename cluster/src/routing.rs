@@ -26,7 +26,8 @@ impl Hub {
                 _ => {}
             }
         }
-        let others = replicas.iter().copied();
+        // A node that a move has left may lead for a moment longer.
+        let others = meta.members(self.id(), partition).into_iter();
         let mut others = others.filter(|node| *node != shared.me && shared.network.is_up(*node));
         let hint = self.local.leader_hint(partition);
         match hint.filter(|hint| others.clone().any(|node| node == *hint)) {
@@ -47,8 +48,8 @@ impl Hub {
     pub fn misrouted(&self, partition: PartitionId, asked: NodeId, leader: Option<NodeId>) {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let replicas = meta.replicas(self.id(), partition);
-        let next = leader.or_else(|| after(replicas, asked, shared.me));
+        let members = meta.members(self.id(), partition);
+        let next = leader.or_else(|| after(&members, asked, shared.me));
         if let Some(next) = next {
             self.local.leader_hints.insert(partition, next);
         }

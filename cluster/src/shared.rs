@@ -18,6 +18,7 @@ use crate::confirm::Confirmer;
 use crate::group::{Group, Host};
 use crate::hosted_unit::HostedUnit;
 use crate::ids::partition_of_group;
+use crate::local_addresses::LocalAddresses;
 use crate::meta::MetaState;
 use crate::partition::PartitionHandle;
 use crate::raft::machine::Machine;
@@ -58,6 +59,7 @@ pub(crate) struct Shared {
     pub(crate) last_led: Mutex<BTreeMap<GroupId, Instant>>,
     /// The subject and the end of each certificate that this node shows to clients.
     pub(crate) server_certificates: Mutex<Vec<(String, Timestamp)>>,
+    pub(crate) addresses: LocalAddresses,
     pub(crate) failed: watch::Sender<Option<String>>,
     pub(crate) stop: CancellationToken,
 }
@@ -84,6 +86,11 @@ impl Shared {
     /// The meta state of the moment.
     pub(crate) fn meta_state(&self) -> Arc<MetaState> {
         self.meta_state.borrow().clone()
+    }
+
+    /// Whether a node is this one, or has a link to it.
+    pub(crate) fn reaches(&self, node: NodeId) -> bool {
+        node == self.me || self.network.is_up(node)
     }
 
     pub(crate) fn meta_group(&self) -> Option<&Group> {

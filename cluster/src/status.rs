@@ -1,6 +1,7 @@
 //! The cluster's status as one node knows it, for operators, health checks and the command line.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
@@ -9,7 +10,7 @@ use serde::Serialize;
 
 use crate::hub::Hub;
 use crate::ids::{META_GROUP, partition_group};
-use crate::meta::{MetaState, UnitRecord};
+use crate::meta::{MetaState, MovePhase, UnitRecord};
 use crate::time::TimeSource;
 
 /// The cluster as one node sees it.
@@ -86,6 +87,12 @@ pub struct HubStatus {
     pub nodes: Vec<u64>,
     /// Partitions with a leader.
     pub led: u16,
+    /// The nodes to which it is confined; empty if it may use all.
+    pub home: Vec<u64>,
+    /// Its addresses, each with the node that is to hold it.
+    pub addresses: BTreeMap<IpAddr, u64>,
+    /// The phase of its move; null when it is not moving.
+    pub moving: Option<MovePhase>,
 }
 
 /// One partition.
@@ -148,7 +155,7 @@ impl ClusterStatus {
 // === impl HubStatus ===
 
 impl HubStatus {
-    fn of((id, unit): (&UnitId, &UnitRecord)) -> HubStatus {
+    fn of(meta: &MetaState, id: UnitId, unit: &UnitRecord) -> HubStatus {
         let configuration = &unit.settings.configuration;
         let nodes: BTreeSet<u64> = unit
             .placement
@@ -168,6 +175,18 @@ impl HubStatus {
             replication: unit.replication,
             nodes: nodes.into_iter().collect(),
             led: 0,
+            home: meta
+                .homes
+                .get(&id)
+                .into_iter()
+                .flatten()
+                .map(|node| node.get())
+                .collect(),
+            addresses: meta
+                .addresses_of(id)
+                .map(|(ip, record)| (ip, record.holder.get()))
+                .collect(),
+            moving: meta.move_of(id).map(|moving| moving.phase),
         }
     }
 }
@@ -204,7 +223,11 @@ impl Hub {
             answered_by: shared.me.get(),
             meta_leader: None,
             nodes: nodes.collect(),
-            hubs: meta.units.iter().map(HubStatus::of).collect(),
+            hubs: meta
+                .units
+                .iter()
+                .map(|(id, unit)| HubStatus::of(&meta, *id, unit))
+                .collect(),
             hub: self.label(),
             partitions: partitions.collect(),
             time: self.cluster().clock().now().to_iso(),

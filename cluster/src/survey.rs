@@ -25,10 +25,12 @@ impl Hub {
     pub async fn survey(&self) -> ClusterStatus {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let reachable = |node: &NodeId| *node == shared.me || shared.network.is_up(*node);
+        let reachable = |node: &NodeId| shared.reaches(*node);
         let there: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
         let (mut leaders, mut led) = (BTreeMap::new(), BTreeMap::new());
-        for (node, groups) in shared.ask_leaders(&there).await {
+        let (answers, addresses) =
+            tokio::join!(shared.ask_leaders(&there), self.cluster().addresses());
+        for (node, groups) in answers {
             leaders.extend(groups.iter().map(|led| (led.group, node.get())));
             led.extend(groups.into_iter().map(|led| (led.group, led)));
         }
@@ -45,6 +47,15 @@ impl Hub {
             node.needed = checked.err().map(|error| error.to_string());
         }
         status.problems = problems(&status, &meta, &led);
+        status
+            .problems
+            .extend(addresses.into_iter().filter_map(|status| {
+                let (ip, hub, node) = (status.address, status.hub, status.node);
+                Some(format!(
+                    "address {ip} of {hub} at node {node}: {}",
+                    status.problem?
+                ))
+            }));
         status.notes = notes(&status);
         status
     }
@@ -128,7 +139,14 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
          `roost cluster upgrade`"
             .to_owned()
     });
-    clocks.chain(dates).chain(upgrade).collect()
+    let moving = status.hubs.iter().filter(|hub| hub.moving.is_some());
+    let moving = moving.map(|hub| {
+        format!(
+            "{0} is moving: `roost hub move {0}` shows how far it is",
+            hub.name
+        )
+    });
+    clocks.chain(dates).chain(upgrade).chain(moving).collect()
 }
 
 /// `partition 3`, `partitions 1, 2, 3 and 9 more`.

@@ -111,3 +111,25 @@ tests:
           - exp_labels: { severity: warning, hub: a.example }
             exp_annotations:
               summary: "the certificate of a.example ends in 1d 0h 0m 0s"
+  - name: an address that a stranger has is not held, and those of other hubs are
+    interval: 1m
+    input_series:
+      - { series: 'roost_addresses{instance="n1",hub="a.example"}', values: 2+0x5 }
+      - { series: 'roost_addresses_held{instance="n1",hub="a.example"}', values: 1+0x5 }
+      - { series: 'roost_addresses_held{instance="n2",hub="a.example"}', values: 1+0x5 }
+      - { series: 'roost_addresses{instance="n1",hub="b.example"}', values: 1+0x5 }
+      - { series: 'roost_addresses_held{instance="n1",hub="b.example"}', values: 0+0x5 }
+      - { series: 'roost_addresses_in_conflict{instance="n1",hub="b.example"}', values: 1+0x5 }
+    alert_rule_test:
+      - alertname: RoostAddressNotHeld
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: b.example }
+            exp_annotations:
+              summary: "nobody holds an address of b.example; `roost hub address list` says why"
+      - alertname: RoostAddressInConflict
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: b.example }
+            exp_annotations:
+              summary: "another machine answers for an address of b.example"

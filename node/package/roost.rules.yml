@@ -31,6 +31,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} copies of partitions of {{ or $labels.hub `the hub` }} are behind: stop no node now"
+      - alert: RoostAddressNotHeld
+        expr: sum by (hub) (roost_addresses_held) < max by (hub) (roost_addresses)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "nobody holds an address of {{ $labels.hub }}; `roost hub address list` says why"
+      - alert: RoostAddressInConflict
+        expr: sum by (hub) (roost_addresses_in_conflict) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "another machine answers for an address of {{ $labels.hub }}"
       - alert: RoostClockWrong
         expr: abs(roost_clock_offset_seconds) > 1
         for: 5m

@@ -1,5 +1,6 @@
 //! The command line: one file per command.
 
+mod addresses;
 mod backup;
 mod c2d;
 mod ca;
@@ -62,6 +63,7 @@ pub(crate) struct Cli {
 enum Command {
     Dev(dev::DevArgs),
     Node(node::NodeArgs),
+    Addresses(addresses::AddressesArgs),
     Config(config::ConfigArgs),
     Device(device::DeviceArgs),
     C2d(c2d::C2dArgs),
@@ -104,6 +106,7 @@ impl Cli {
             Command::Manual(args) => args.execute(),
             Command::Dev(args) => block_on(args.execute()),
             Command::Node(args) => block_on(args.execute()),
+            Command::Addresses(args) => args.execute(),
             Command::Device(args) => block_on(args.execute()),
             Command::C2d(args) => block_on(args.execute()),
             Command::Import(args) => block_on(args.execute()),

@@ -12,6 +12,7 @@
 //! A key that no component knows is an error that names the key, so that a misspelt setting cannot
 //! silently keep its default.
 
+mod addresses;
 mod cluster;
 mod error;
 mod example;
@@ -35,6 +36,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::policies::Policies;
 
+pub(crate) use addresses::AddressesConfig;
 pub(crate) use cluster::is_host_and_port;
 pub(crate) use error::ConfigError;
 pub(crate) use example::EXAMPLE;
@@ -59,6 +61,8 @@ pub(crate) struct NodeConfig {
     /// Load balancers in front of the listeners.
     #[serde(default)]
     pub(crate) proxy: ProxyConfig,
+    #[serde(default)]
+    pub(crate) addresses: AddressesConfig,
     #[serde(default)]
     pub(crate) sessions: Timings,
     /// Counts when the hub is created, as most of `hub`.
@@ -122,6 +126,7 @@ impl NodeConfig {
             &mut self.storage.dir,
             &mut self.tls.certificate,
             &mut self.tls.key,
+            &mut self.addresses.socket,
         ];
         let optional = [
             &mut self.hub.policies_file,

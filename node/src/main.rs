@@ -7,6 +7,7 @@ mod config;
 mod dev;
 mod files;
 mod instance;
+mod keeper;
 mod output;
 mod owner_socket;
 mod pki;

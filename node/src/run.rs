@@ -4,7 +4,7 @@
 //! claim data folder ─► probes ─► cluster ─► actors ─► edge ─► MQTT, AMQP, HTTPS
 //!                                                                │  until a signal, a failure of the
 //!                                                                ▼  cluster layer or of a listener
-//!                  cluster hands over and flushes ◄─ actors ◄─ listeners drain, unless it failed
+//!                  cluster hands over and flushes ◄─ actors ◄─ addresses move and listeners drain, unless it failed
 //! ```
 
 mod admin;
@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::NodeConfig;
 use crate::instance::Instance;
+use crate::keeper::KeeperClient;
 use crate::policies::Policies;
 use crate::signals::Signals;
 use crate::{owner_socket, telemetry};
@@ -106,6 +107,9 @@ pub(crate) async fn run(config: NodeConfig) -> anyhow::Result<()> {
     };
     tracing::info!("stopping");
     state.stopping();
+    if outcome.is_ok() {
+        cluster.hand_over_addresses().await;
+    }
     shutdown.cancel();
     // A node that has failed has nowhere to hand over what it has read; the sooner its sockets break,
     // the sooner its devices are at another one.
@@ -204,6 +208,8 @@ fn listen(
         https = ?https.addresses(),
         "listening"
     );
+    let bound = [mqtt.addresses(), amqp.addresses(), https.addresses()];
+    cluster.hold_addresses(Arc::new(KeeperClient::new(&config.addresses, &bound)));
     Ok(Listeners { mqtt, amqp, https })
 }
 

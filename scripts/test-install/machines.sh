@@ -108,7 +108,7 @@ on() { # machine, commands
 print_logs() {
   local machine
   for machine in "${!supervisor[@]}"; do
-    on "$machine" 'journalctl --quiet --no-pager --unit roost --lines 30' || tail "$work/$machine.console"
+    on "$machine" 'journalctl --quiet --no-pager --unit roost --unit roost-addresses --lines 30' || tail "$work/$machine.console"
   done
 }
 

@@ -82,7 +82,9 @@ fn code(rejection: &MetaRejection) -> ErrorCode {
         MetaRejection::PreconditionFailed | MetaRejection::AuthorityChanged => {
             ErrorCode::PreconditionFailed
         }
-        MetaRejection::NameTaken(_) => ErrorCode::GenericConflict,
+        MetaRejection::NameTaken(_) | MetaRejection::AddressIsAlias(_) => {
+            ErrorCode::GenericConflict
+        }
         MetaRejection::UnknownUnit => ErrorCode::IotHubNotFound,
         MetaRejection::UnknownAuthority => ErrorCode::CertificateNotFound,
         MetaRejection::LastOwner | MetaRejection::UnknownPolicy => ErrorCode::InvalidOperation,

@@ -4,6 +4,7 @@
 //!
 //! The handlers are one resource per file, with their part of the OpenAPI document.
 
+mod address;
 mod authority;
 mod backup;
 mod bulk;
@@ -19,6 +20,7 @@ mod event_stream;
 mod feedback;
 mod hub;
 mod hub_certificate;
+mod hub_move;
 mod hubs;
 mod keys;
 pub(crate) mod method;
@@ -219,6 +221,14 @@ routes! {
     GET    "/admin/hubs"                               Operator       => hubs::list,
     POST   "/admin/hubs"                               Operator       => hubs::create,
     DELETE "/admin/hubs/{name}"                        Operator       => hubs::delete,
+    GET    "/admin/hubs/{name}/move"                   Operator       => hub_move::get,
+    POST   "/admin/hubs/{name}/move"                   Operator       => hub_move::begin,
+    DELETE "/admin/hubs/{name}/move"                   Operator       => hub_move::abort,
+    PUT    "/admin/hubs/{name}/addresses/{ip}"         Operator       => address::add,
+    DELETE "/admin/hubs/{name}/addresses/{ip}"         Operator       => address::remove,
+    POST   "/admin/hubs/{name}/addresses/{ip}/move"    Operator       => address::relocate,
+    GET    "/admin/addresses"                          Operator       => address::list,
+    POST   "/admin/addresses/spread"                   Operator       => address::spread,
     GET    "/admin/hub"                                Owner          => hub::get,
     PATCH  "/admin/hub"                                Owner          => hub::patch,
     GET    "/admin/hub/certificate"                    Owner          => hub_certificate::get,

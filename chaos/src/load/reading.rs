@@ -38,10 +38,18 @@ pub(crate) struct Read {
 impl Reading {
     /// Begins to read all partitions. Each of `nodes` can be asked, as long as it is there.
     pub(crate) fn start(nodes: &Arc<[ServiceClient]>, partitions: u16) -> Self {
+        Self::start_at(nodes, (0..partitions).map(|_| None))
+    }
+
+    /// The same from a sequence number of each partition on, or from its beginning.
+    pub(crate) fn start_at(
+        nodes: &Arc<[ServiceClient]>,
+        firsts: impl Iterator<Item = Option<u64>>,
+    ) -> Self {
         let (over, is_over) = watch::channel(false);
         let mut readers = JoinSet::new();
-        for partition in 0..partitions {
-            readers.spawn(read(partition, Arc::clone(nodes), is_over.clone()));
+        for (partition, first) in (0..).zip(firsts) {
+            readers.spawn(read(partition, first, Arc::clone(nodes), is_over.clone()));
         }
         Self { readers, over }
     }
@@ -90,10 +98,11 @@ impl Read {
 
 async fn read(
     partition: u16,
+    mut next: Option<u64>,
     nodes: Arc<[ServiceClient]>,
     mut over: watch::Receiver<bool>,
 ) -> anyhow::Result<Read> {
-    let (mut all, mut next) = (Read::default(), None);
+    let mut all = Read::default();
     let (mut turn, mut failures) = (usize::from(partition), 0);
     loop {
         // A response has every event that was acknowledged before the request.

@@ -106,6 +106,12 @@ impl NodeClock {
         missed > milliseconds && self.world.now() < until
     }
 
+    /// Lets the uptime go faster by so many millionths. For a world that has not begun.
+    #[cfg(test)]
+    pub(super) fn set_drift(&self, drift: i64) {
+        self.machine.lock().drift = drift;
+    }
+
     /// The machine is switched on at this moment.
     pub(super) fn restart(&self) {
         self.machine.lock().up = (0, self.world.now());

@@ -291,6 +291,19 @@ impl SimNode {
         }
     }
 
+    /// Tells its present process from earlier ones.
+    pub(super) fn process(&self) -> u32 {
+        self.copies
+    }
+
+    /// Whether its kernel stands still, too.
+    pub(super) fn is_machine_still(&self) -> bool {
+        matches!(
+            self.still,
+            Some(Standstill::Machine | Standstill::VirtualMachine)
+        )
+    }
+
     /// Whether there is a process that does not stand still.
     pub(super) fn is_awake(&self) -> bool {
         self.is_running() && self.still.is_none()

@@ -1,14 +1,19 @@
-//! An operator's commands at one node: add a node, remove one, finish the upgrade.
+//! An operator's commands at one node: add a node, remove one, finish the upgrade, move a hub and its address.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use roost_cluster::{MetaCommand, MetaRejection, MetaState, RemovalError, UpgradeError};
+use roost_cluster::{
+    FIRST_UNIT, MetaCommand, MetaRejection, MetaState, RemovalError, UpgradeError,
+};
 use roost_model::{ErrorCode, Level, NodeId};
 
 use super::history::{Call, History, Outcome, Value};
+use super::lan::{ADDRESS, SimLan};
 use super::node::SimNode;
 use super::plan;
+use super::random::Random;
 use super::world::NODES;
 
 /// A new node has this much time to get replicas before another one is removed.
@@ -70,6 +75,41 @@ pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
                 Err(_) => Outcome::Refused(ErrorCode::PreconditionFailed),
             });
             tokio::time::sleep(PATIENCE).await;
+        }
+    });
+}
+
+/// Lets the process hold the first hub's address. While `is_wanted`, moves that address and the hub at random, and
+/// aborts some moves. Most of that is refused, as operators at all nodes race.
+pub(super) fn keep_moving(
+    at: &SimNode,
+    lan: &SimLan,
+    is_wanted: Arc<AtomicBool>,
+    mut random: Random,
+) {
+    let Some(services) = at.services().filter(|_| at.level() >= Level::MOVES) else {
+        return;
+    };
+    let (cluster, keeper) = (services.system.cluster().clone(), lan.keeper(at));
+    at.spawn(async move {
+        cluster.hold_addresses(keeper);
+        while is_wanted.load(Ordering::Relaxed) {
+            let meta = cluster.meta().borrow().clone();
+            let mut nodes: Vec<NodeId> = meta.nodes.keys().copied().collect();
+            while nodes.len() as u64 > NODES {
+                nodes.remove(random.between(0, nodes.len() as u64 - 1) as usize);
+            }
+            let _ = match random.between(0, 9) {
+                _ if meta.addresses.is_empty() => cluster.add_address(FIRST_UNIT, ADDRESS).await,
+                0..4 => cluster.move_address(FIRST_UNIT, ADDRESS, None).await,
+                4..8 => {
+                    cluster
+                        .begin_move(FIRST_UNIT, nodes.into_iter().collect(), 1 << 20)
+                        .await
+                }
+                _ => cluster.abort_move(FIRST_UNIT).await,
+            };
+            tokio::time::sleep(Duration::from_millis(random.between(100, 3_000))).await;
         }
     });
 }

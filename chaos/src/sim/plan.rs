@@ -31,6 +31,10 @@ pub(super) struct Conditions {
     pub(super) clocks_together: bool,
     /// The level of the release that nodes begin with.
     pub(super) initial_level: Level,
+    /// Whether the first hub has an address, which operators move, as they do the hub itself.
+    pub(super) moves: bool,
+    /// Whether probes for that address find nobody.
+    pub(super) deaf_probes: bool,
 }
 
 /// The founders of a cluster, as the configuration of each names them.
@@ -97,6 +101,9 @@ impl fmt::Display for Conditions {
         if self.clocks_together {
             f.write_str("; clocks may be wrong together")?;
         }
+        if self.moves {
+            f.write_str("; the hub and its address move")?;
+        }
         if self.initial_level < Level::NEWEST {
             write!(f, "; nodes are upgraded from level {}", self.initial_level)?;
         }
@@ -112,6 +119,8 @@ impl Conditions {
             retention: FOREVER,
             clocks_together: false,
             initial_level: Level::NEWEST,
+            moves: false,
+            deaf_probes: false,
         }
     }
 
@@ -128,6 +137,8 @@ impl Conditions {
         Conditions {
             retention,
             clocks_together: kind < 10,
+            moves: random.chance(30),
+            deaf_probes: random.chance(50),
             initial_level: match kind {
                 10..20 => Level::FIRST,
                 20..35 => Level(Level::NEWEST.0 - 1),

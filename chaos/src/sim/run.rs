@@ -172,6 +172,11 @@ pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<
 /// Asks a cluster that is well for everything that it keeps, and holds it against what happened.
 pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
     let mut violations: Vec<String> = hubs.breaches.iter().cloned().collect();
+    if !world.run_until(HEALING, |world| world.has_arrived())? {
+        violations
+            .push("a move does not end, or the address is not at its holder alone".to_owned());
+    }
+    violations.extend(world.lan.breach());
     for hub in hubs.all() {
         let mut breaches = Vec::new();
         let mut audit = audit_hub(world, hub)?;

@@ -5,6 +5,7 @@ mod hubs;
 mod leadership;
 mod messages;
 mod methods;
+mod moves;
 mod queries;
 mod refusals;
 mod returning;
@@ -26,11 +27,12 @@ use roost_model::{
 use roost_partition::{Command, Detach, DetachReason};
 
 use super::disk::{Database, Loss};
+use super::hubs::SimHubs;
 use super::node::SimNode;
-use super::operator;
 use super::plan::Conditions;
 use super::workload::Workload;
 use super::world::{NODES, PARTITIONS, World};
+use super::{operator, run};
 use crate::entropy;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -40,10 +42,17 @@ fn formed(seed: u64, name: &str) -> World {
 }
 
 fn formed_by(founders: Vec<u64>, seed: u64, name: &str) -> World {
+    started(unstarted(founders, Conditions::usual(), seed, name))
+}
+
+fn unstarted(founders: Vec<u64>, conditions: Conditions, seed: u64, name: &str) -> World {
     entropy::seed(seed);
     let name = format!("roost-story-{name}-{}", std::process::id());
     let folder: PathBuf = std::env::temp_dir().join(name);
-    let mut world = World::new(founders, Conditions::usual(), seed, &folder, false).unwrap();
+    World::new(founders, conditions, seed, &folder, false).unwrap()
+}
+
+fn started(mut world: World) -> World {
     world.start_all().unwrap();
     assert!(world.run_until(LIMIT, |world| world.is_ready()).unwrap());
     world
@@ -283,4 +292,10 @@ fn a_session_that_its_leader_has_given_up_ends_at_its_edge_when_it_asks_for_some
     });
     assert!(world.run_until(LIMIT, |_| ended.lock().is_some()).unwrap());
     assert_eq!(*ended.lock(), Some((true, CloseReason::Superseded)));
+}
+
+fn assert_all_promises_hold(world: &mut World, hubs: &mut SimHubs) {
+    run::prove_liveness(world, hubs).unwrap();
+    assert_eq!(run::stop_clients(world, hubs).unwrap(), [""; 0]);
+    assert_eq!(run::check_promises(world, hubs).unwrap(), [""; 0]);
 }

@@ -5,6 +5,8 @@ mod roster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use roost_model::{Level, NodeId};
@@ -13,6 +15,7 @@ use self::roster::Order;
 use super::clock::{NodeClock, WorldTime};
 use super::disk::Loss;
 use super::history::History;
+use super::lan::SimLan;
 use super::network::SimNetwork;
 use super::node::SimNode;
 use super::plan::{self, Conditions};
@@ -44,6 +47,9 @@ pub(super) struct World {
     seed: u64,
     pub(super) time: WorldTime,
     pub(super) network: SimNetwork,
+    pub(super) lan: SimLan,
+    /// Whether operators still move the hub and its address.
+    is_moving: Arc<AtomicBool>,
     pub(super) nodes: BTreeMap<NodeId, SimNode>,
     pub(super) history: History,
     /// The nodes that form the cluster.
@@ -87,6 +93,8 @@ impl World {
             seed,
             time,
             network,
+            lan: SimLan::new(conditions.deaf_probes),
+            is_moving: Arc::new(AtomicBool::new(true)),
             nodes: BTreeMap::new(),
             history,
             founders: founders.clone(),
@@ -173,6 +181,7 @@ impl World {
         for node in self.nodes.values_mut() {
             node.step(now)?;
         }
+        self.lan.step(&self.nodes);
         let doomed = self.doomed.extract_if(.., |(at, ..)| *at <= now);
         for (_, node, loss) in doomed.collect::<Vec<_>>() {
             self.crash_now(node, loss)?;
@@ -197,6 +206,7 @@ impl World {
         self.history.note("healed");
         self.network.heal();
         self.upgrade.end();
+        self.is_moving.store(false, Ordering::Relaxed);
         self.doomed.clear();
         for node in self.nodes.values_mut() {
             node.hold(None);
@@ -257,6 +267,17 @@ impl World {
         self.nodes.values().all(|node| {
             let services = node.services();
             services.is_some_and(|services| services.system.cluster().readiness().is_ready())
+        })
+    }
+
+    /// Whether no move is under way, and the address, if there is one, is at its holder and nowhere else.
+    pub(super) fn has_arrived(&self) -> bool {
+        let nodes = self.nodes.values().filter(|node| self.stays(node.id()));
+        nodes.filter_map(SimNode::services).all(|services| {
+            let meta = services.system.cluster().meta();
+            let meta = meta.borrow();
+            let holders = meta.addresses.values().map(|record| record.holder);
+            meta.moving.is_none() && holders.eq(self.lan.owners())
         })
     }
 

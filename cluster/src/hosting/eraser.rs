@@ -1,4 +1,4 @@
-//! Stops the replicas of deleted hubs and erases their data.
+//! Stops the replicas of deleted hubs and erases their data, and that of hubs that have moved away.
 //!
 //! The databases say what is left to erase, so a node that was down during the deletion, or crashed in the middle of
 //! it, needs no note of its own.
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::stop_replica;
 use crate::blocking;
 use crate::ids::partition_of_group;
+use crate::maintenance;
 use crate::meta::MetaState;
 use crate::shared::Shared;
 use crate::storage::Storage;
@@ -78,4 +79,33 @@ fn erase_deleted_hubs(storage: &Storage, meta: &MetaState) -> io::Result<()> {
         tracing::info!(%unit, "the data of a deleted hub is erased");
     }
     Ok(())
+}
+
+/// The hubs of which this node may hold data.
+pub(super) async fn stored_hubs(shared: &Shared) -> BTreeSet<UnitId> {
+    let state = shared.storage.state.clone();
+    let stored = blocking::run(move || roost_partition::stored_units(&state)).await;
+    // A database that cannot be read ends the node elsewhere.
+    stored.into_iter().flatten().flatten().collect()
+}
+
+/// Frees the disk space of a hub whose last replica has left this node; false if that has failed. The votes in its logs
+/// stay, as it may come back. Must not run while one of its replicas is being opened.
+pub(super) async fn erase_moved_hub(shared: &Arc<Shared>, unit: UnitId) -> bool {
+    let state = shared.storage.state.clone();
+    let erased = blocking::run(move || {
+        roost_partition::destroy_unit(&state, unit).map_err(io::Error::other)
+    });
+    let hub = shared.meta_state().hub_label(unit);
+    if let Err(error) = erased.await.flatten() {
+        tracing::warn!(hub, %error, "the disk space of a hub that has left is not free yet");
+        return false;
+    }
+    tracing::info!(
+        hub,
+        "the hub has left this node, and its disk space is free"
+    );
+    let node = shared.clone();
+    shared.spawn(async move { maintenance::compact_log(&node).await });
+    true
 }

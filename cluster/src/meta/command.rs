@@ -1,12 +1,14 @@
 //! The commands of the meta group.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
 use roost_model::{ETag, HubConfiguration, Level, NodeId, SharedAccessPolicy, Timestamp, UnitId};
 
 use super::access::AccessCommand;
+use super::records::{MovePhase, Usage};
 use super::settings::{HubCertificate, HubSettings};
 use crate::start::Start;
 
@@ -67,17 +69,54 @@ pub enum MetaCommand {
     SetClusterKey(SharedAccessPolicy),
     /// Sets, replaces or removes a hub's own certificate.
     SetCertificate(UnitId, Option<HubCertificate>),
+    /// Changes where hubs live. This command and the next are known since level 4.
+    Placement(PlacementCommand),
+    /// Changes an address of a hub.
+    Address(IpAddr, AddressCommand),
+}
+
+/// A change of where hubs live.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+pub enum PlacementCommand {
+    /// Replaces what placement knows of load and disks.
+    Weigh(Usage),
+    /// Adds a hub that lives on these nodes only.
+    CreateUnitOn(Box<NewUnit>, BTreeSet<NodeId>),
+    /// Begins to copy a hub to other nodes; to any of them if `to` is empty.
+    BeginMove {
+        unit: UnitId,
+        to: BTreeSet<NodeId>,
+        /// Bytes a second for each new node.
+        rate: u64,
+    },
+    /// Ends a phase of a move. The proposer has seen that its work is done.
+    EndPhase { id: u64, phase: MovePhase },
+    /// Gives a hub's move up before its switch.
+    AbortMove(UnitId),
+}
+
+/// A change of one address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum AddressCommand {
+    /// Gives it to a hub.
+    Add { unit: UnitId, holder: NodeId },
+    /// Takes it from a hub.
+    Remove { unit: UnitId },
+    /// Names another holder, unless that was done since `epoch`.
+    Move { epoch: u64, to: NodeId },
 }
 
 impl MetaCommand {
     /// The level since which nodes know the command.
-    pub(super) fn level(&self) -> Level {
+    pub(crate) fn level(&self) -> Level {
         match self {
             MetaCommand::Raise { .. } => Level(2),
             MetaCommand::CreateUnit(_)
             | MetaCommand::DeleteUnit(_)
             | MetaCommand::SetClusterKey(_)
             | MetaCommand::SetCertificate(..) => Level::HUBS,
+            MetaCommand::Placement(_) | MetaCommand::Address(..) => Level::MOVES,
             _ => Level::FIRST,
         }
     }

@@ -1,5 +1,7 @@
 //! The answers of the meta group.
 
+use std::net::IpAddr;
+
 use bincode::{Decode, Encode};
 use roost_model::NodeId;
 use roost_model::limits::{MAX_AUTHORITIES, MAX_PARTITIONS, MAX_SERVICE_POLICIES};
@@ -109,4 +111,49 @@ pub enum MetaRejection {
         "node {0} is down, and a partition of the hub would have no majority: bring the node back or remove it"
     )]
     NodeIsDown(NodeId),
+    /// A hub needs a node for each copy.
+    #[error("the hub has {copies} copies, so it needs at least {copies} nodes; {nodes} given")]
+    TooFewNodes { copies: u8, nodes: usize },
+    /// The move would change nothing.
+    #[error("the hub lives on these nodes already")]
+    AlreadyThere,
+    /// The room that a move needs is checked for one move at a time.
+    #[error("{0} is moving, and one hub moves at a time: wait for it, or abort it")]
+    AnotherMove(String),
+    /// There is no move to go on with, or to abort.
+    #[error("the hub is not moving")]
+    NotMoving,
+    /// The new nodes have taken over.
+    #[error(
+        "the move has switched to the new nodes and cannot be aborted: move the hub back when it has ended"
+    )]
+    MoveHasSwitched,
+    /// It is no address that one machine could have on a link.
+    #[error(
+        "{0} cannot be the address of a hub: it must be a unicast address that is neither loopback nor link-local"
+    )]
+    InvalidAddress(IpAddr),
+    /// A hub has it already.
+    #[error("{0} is an address of {1} already")]
+    AddressTaken(IpAddr, String),
+    /// Nodes reach each other there.
+    #[error("{0} is the address of node {1} itself")]
+    AddressOfNode(IpAddr, NodeId),
+    /// The hub does not have it.
+    #[error("{0} is no address of the hub")]
+    UnknownAddress(IpAddr),
+    /// The cluster has as many addresses as it may.
+    #[error("the hubs of a cluster have at most {0} addresses together")]
+    TooManyAddresses(usize),
+    /// An address needs a place among the aliases.
+    #[error("an IPv4 address becomes an alias of its hub, which has as many aliases as it may")]
+    TooManyAliases,
+    /// Another holder was named since the proposer looked.
+    #[error("{0} has moved meanwhile; try again")]
+    AddressHasMoved(IpAddr),
+    /// Clients that dial an address write it as the hub's name.
+    #[error(
+        "{0} is an address of the hub and must stay among its aliases; `roost hub address remove` takes it away"
+    )]
+    AddressIsAlias(IpAddr),
 }

@@ -1,5 +1,7 @@
 //! Meta states for tests.
 
+use std::collections::BTreeSet;
+
 use roost_model::{HubConfiguration, HubName, Level, NodeId};
 
 use super::{HubSettings, MetaCommand, MetaState, NewUnit};
@@ -19,7 +21,7 @@ pub(crate) fn new_unit(name: &str, partitions: u16) -> Box<NewUnit> {
 /// Three nodes with the hubs `hub0.local`, `hub1.local` and so on, of so many partitions each.
 pub(crate) fn with_hubs(partitions: &[u16]) -> MetaState {
     let mut state = MetaState {
-        level: Level::HUBS,
+        level: Level::NEWEST,
         cluster_key: Some(new_cluster_key()),
         ..MetaState::default()
     };
@@ -38,4 +40,25 @@ pub(crate) fn with_hubs(partitions: &[u16]) -> MetaState {
         state.try_apply(command).unwrap();
     }
     state
+}
+
+/// Two hubs of two partitions on nodes 1 to 3, and nodes 4 to 6 without replicas.
+pub(crate) fn with_spare_nodes() -> MetaState {
+    let mut state = with_hubs(&[2, 2]);
+    state.homes = state
+        .units
+        .keys()
+        .map(|id| (*id, nodes(&[1, 2, 3])))
+        .collect();
+    for id in 4..=6 {
+        let (node, address) = (NodeId(id), format!("10.0.0.{id}:7600"));
+        state
+            .try_apply(MetaCommand::Join { node, address })
+            .unwrap();
+    }
+    state
+}
+
+pub(crate) fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
+    ids.iter().copied().map(NodeId).collect()
 }

@@ -1,9 +1,12 @@
 //! The state of the meta group and the pure rules that change it.
 
+mod addresses;
 mod hubs;
 mod layout;
+mod moves;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
@@ -11,9 +14,9 @@ use roost_model::{Level, NodeId, PartitionId, SharedAccessPolicy, Timestamp, Uni
 
 use super::command::{MetaCommand, NewUnit};
 use super::outcome::{MetaOutcome, MetaRejection};
+use super::records::{AddressRecord, Move, Usage};
 use super::settings::{HubCertificate, HubSettings};
 use crate::ids::FIRST_UNIT;
-use crate::placement::{self, Load};
 use crate::start::Start;
 
 /// Everything that the meta group knows. Cheap to clone behind an `Arc`, never mutated in place.
@@ -31,12 +34,20 @@ pub struct MetaState {
     pub level: Level,
     /// The newest unit that was ever created. Numbers are not reused.
     pub last_unit: UnitId,
-    /// Counts the changes of the list of hubs, of their certificates and of the cluster key.
+    /// Counts the changes of the list of hubs, of their certificates, moves and addresses, and of the cluster key.
     pub revision: u64,
     /// The key that cluster commands need. Without one, the first hub's owner has these rights.
     pub cluster_key: Option<SharedAccessPolicy>,
     /// The certificates of hubs that do not use the nodes' own.
     pub certificates: BTreeMap<UnitId, HubCertificate>,
+    /// The nodes to which hubs are confined. A hub without an entry may use all.
+    pub homes: BTreeMap<UnitId, BTreeSet<NodeId>>,
+    /// The move that is under way.
+    pub moving: Option<Move>,
+    /// Load and disks, as they were last measured.
+    pub usage: Usage,
+    /// The addresses of all hubs.
+    pub addresses: BTreeMap<IpAddr, AddressRecord>,
 }
 
 /// One node of the cluster.
@@ -124,14 +135,17 @@ impl MetaState {
             } => {
                 self.settings(unit)?;
                 self.check_names_are_free(Some(unit), &configuration)?;
+                self.check_addresses_stay_aliases(unit, &configuration)?;
                 let revision = self.settings(unit)?.configure(*configuration, read)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::Raise { level, asked } => self.raise(level, &asked)?,
-            MetaCommand::CreateUnit(unit) => return self.create_unit(*unit),
+            MetaCommand::CreateUnit(unit) => return self.create_unit(*unit, BTreeSet::new()),
             MetaCommand::DeleteUnit(unit) => return self.delete_unit(unit),
             MetaCommand::SetClusterKey(key) => return Ok(self.set_cluster_key(key)),
             MetaCommand::SetCertificate(unit, own) => return self.set_certificate(unit, own),
+            MetaCommand::Placement(change) => return self.change_placement(change),
+            MetaCommand::Address(ip, change) => return self.change_address(ip, change),
         }
         Ok(MetaOutcome::Done)
     }
@@ -149,7 +163,7 @@ impl MetaState {
         for (node, address) in nodes {
             self.nodes.insert(node, NodeRecord::new(address));
         }
-        self.insert_unit(FIRST_UNIT, unit);
+        self.insert_unit(FIRST_UNIT, unit, BTreeSet::new());
         Ok(())
     }
 
@@ -214,15 +228,6 @@ impl MetaState {
         }
         self.level = self.level.max(level);
         Ok(())
-    }
-
-    /// Fits every unit's placement to the nodes there are, each one beside the older ones.
-    pub(crate) fn place(&mut self) {
-        let mut load = Load::new(self.nodes.keys().copied());
-        for unit in self.units.values_mut() {
-            unit.placement = placement::plan(&unit.placement, &load, unit.replication);
-            load.add(&unit.placement);
-        }
     }
 
     fn settings(&mut self, unit: UnitId) -> Result<&mut HubSettings, MetaRejection> {

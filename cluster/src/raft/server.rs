@@ -11,6 +11,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use super::Raft;
 use super::encoding::{
@@ -20,6 +21,7 @@ use super::encoding::{
 use super::log_store::LogStore;
 use super::pacemaker::Pacemaker;
 use super::snapshot::SnapshotData;
+use super::throttle::Throttle;
 use super::types::{LogId, TypeConfig};
 use crate::blocking;
 use crate::message_kinds;
@@ -32,12 +34,20 @@ type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 /// How long a snapshot waits until another one is installed; its sender tries again later.
 const TURN: Duration = Duration::from_secs(10);
 
+/// Shorter append requests follow the log's end, and count against no rate limit.
+const CATCH_UP_BYTES: usize = 64 << 10;
+
 /// The replicas that this node hosts, by group.
 #[derive(Clone, Default)]
 pub(crate) struct RaftServer {
     groups: Arc<DashMap<GroupId, Replica>>,
     /// Held while a snapshot comes in: one at a time, as each is there beside what it replaces until it is whole.
     importing: Arc<Mutex<()>>,
+    /// The same for snapshots with a rate limit, behind which no repair must wait.
+    importing_slowly: Arc<Mutex<()>>,
+    throttle: Throttle,
+    /// The bytes that have come of the snapshots under way.
+    received: Arc<DashMap<GroupId, u64>>,
 }
 
 #[derive(Clone)]
@@ -159,8 +169,16 @@ impl RaftServer {
         }
     }
 
-    /// Serves an append stream until either side ends it.
-    pub(crate) async fn append_stream(&self, mut header: Bytes, stream: Stream) {
+    /// Serves an append stream until either side ends it. `rate_of` is as for [`RaftServer::snapshot`].
+    pub(crate) async fn append_stream(
+        &self,
+        mut header: Bytes,
+        stream: Stream,
+        rate_of: impl Fn(GroupId) -> Option<u64> + Send + 'static,
+    ) {
+        let Ok(group) = header.clone().try_get_u32_le().map(GroupId) else {
+            return;
+        };
         let Ok(Replica {
             raft, pacemaker, ..
         }) = self.replica(&mut header)
@@ -168,7 +186,7 @@ impl RaftServer {
             return; // dropping the stream resets it: the leader backs off
         };
         let (mut sender, receiver) = stream.split();
-        let requests = requests(receiver);
+        let requests = requests(receiver, self.throttle.clone(), move || rate_of(group));
         let mut results = std::pin::pin!(raft.stream_append(requests));
         while let Some(Ok(result)) = results.next().await {
             if result.is_ok() {
@@ -181,19 +199,41 @@ impl RaftServer {
         let _ = sender.finish().await;
     }
 
-    /// Receives and installs a snapshot; answers with this replica's vote.
-    pub(crate) async fn snapshot(&self, header: Bytes, stream: Stream) {
-        if let Err(error) = self.try_snapshot(header, stream).await {
-            tracing::warn!(%error, "a snapshot was not installed");
-        }
+    /// The bytes that have come of a group's snapshot, while it comes in.
+    pub(crate) fn received(&self, group: GroupId) -> Option<u64> {
+        self.received.get(&group).map(|bytes| *bytes)
     }
 
-    async fn try_snapshot(&self, mut header: Bytes, stream: Stream) -> Result<(), io::Error> {
-        // The others' senders wait for credit meanwhile, and keep what they are to send from being tidied up.
-        let Ok(_turn) = tokio::time::timeout(TURN, self.importing.lock()).await else {
-            tracing::debug!("a snapshot is to come later: others take long");
-            return Ok(());
+    /// Receives and installs a snapshot; answers with this replica's vote. `rate_of` gives the bytes a second that a
+    /// group's snapshot may come at, if there is a limit.
+    pub(crate) async fn snapshot(
+        &self,
+        header: Bytes,
+        stream: Stream,
+        rate_of: impl FnOnce(GroupId) -> Option<u64>,
+    ) {
+        let Ok(group) = header.clone().try_get_u32_le().map(GroupId) else {
+            return;
         };
+        let rate = rate_of(group);
+        let importing = rate.map_or(&self.importing, |_| &self.importing_slowly);
+        // The others' senders wait for credit meanwhile, and keep what they are to send from being tidied up.
+        let Ok(_turn) = tokio::time::timeout(TURN, importing.lock()).await else {
+            return tracing::debug!("a snapshot is to come later: others take long");
+        };
+        if let Err(error) = self.try_snapshot(group, header, stream, rate).await {
+            tracing::warn!(%error, "a snapshot was not installed");
+        }
+        self.received.remove(&group);
+    }
+
+    async fn try_snapshot(
+        &self,
+        group: GroupId,
+        mut header: Bytes,
+        stream: Stream,
+        rate: Option<u64>,
+    ) -> Result<(), io::Error> {
         let raft = self.raft(&mut header).map_err(io::Error::other)?;
         let vote = get_vote(&mut header)?;
         let meta = get_snapshot_meta(&mut header)?;
@@ -206,7 +246,13 @@ impl RaftServer {
             .map_err(io::Error::other)??;
         let (mut sender, mut receiver) = stream.split();
         while let Some(chunk) = receiver.recv().await.map_err(io::Error::other)? {
+            let (bytes, since) = (chunk.len(), Instant::now());
+            *self.received.entry(group).or_default() += bytes as u64;
+            metrics::snapshot_bytes_received(bytes as u64);
             import = blocking::run(move || import.push(chunk).map(|()| import)).await??;
+            if let Some(rate) = rate {
+                self.throttle.admit(bytes, rate, since).await;
+            }
         }
         let import = blocking::run(move || import.finish().map(|()| import)).await??;
         let snapshot = Snapshot {
@@ -243,17 +289,25 @@ impl Replica {
 /// The append requests of a stream; a malformed one ends it.
 fn requests(
     receiver: StreamReceiver,
+    throttle: Throttle,
+    rate: impl Fn() -> Option<u64> + Send + 'static,
 ) -> impl futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
-    futures::stream::unfold(receiver, |mut receiver| async move {
-        let bytes = receiver.recv().await.ok()??;
-        match append_request_from(bytes) {
-            Ok(request) => Some((request, receiver)),
-            Err(error) => {
-                tracing::error!(%error, "an append stream is cut");
-                None
+    futures::stream::unfold(
+        (receiver, throttle, rate),
+        |(mut receiver, throttle, rate)| async move {
+            let bytes = receiver.recv().await.ok()??;
+            if let Some(rate) = (bytes.len() >= CATCH_UP_BYTES).then(&rate).flatten() {
+                throttle.admit(bytes.len(), rate, Instant::now()).await;
             }
-        }
-    })
+            match append_request_from(bytes) {
+                Ok(request) => Some((request, (receiver, throttle, rate))),
+                Err(error) => {
+                    tracing::error!(%error, "an append stream is cut");
+                    None
+                }
+            }
+        },
+    )
 }
 
 async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Refused> {

@@ -119,6 +119,10 @@ fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
         retired: roster.retired,
         // The first release cannot read a fork.
         level: Level::NEWEST,
+        // They name nodes of the former cluster. Addresses stay, and get new holders.
+        homes: Default::default(),
+        moving: None,
+        usage: Default::default(),
         ..hubs
     };
     for unit in state.units.values_mut() {

@@ -102,8 +102,10 @@ impl Restore {
             let id = state.last_unit;
             state.try_apply(MetaCommand::SetCertificate(id, hub.certificate))?;
             for (number, partition) in (0..).zip(partitions.as_ref()) {
-                partition
-                    .finish_restore(&self.founding.state, partition_group(id, PartitionId(number)))?;
+                partition.finish_restore(
+                    &self.founding.state,
+                    partition_group(id, PartitionId(number)),
+                )?;
             }
         }
         let peers = config.peers.iter();

@@ -1,9 +1,11 @@
 //! `roost hub …`
 
+mod address;
 mod certificate;
 mod create;
 mod delete;
 mod list;
+mod relocate;
 mod set;
 
 use clap::{Args, Subcommand};
@@ -27,12 +29,14 @@ Several hubs in one cluster (docs/hubs.md):
   roost cluster key --out cluster.key                           once
   roost hub create b.example.com --connection-string cluster.key
   roost hub list --connection-string cluster.key
+  roost hub address add b.example.com 10.0.0.61 --connection-string cluster.key
+  roost hub move b.example.com --to 4,5,6 --connection-string cluster.key
   roost hub delete b.example.com --connection-string cluster.key
 
 A change is in force on all nodes when the command ends, and stays. What the configuration files of
 nodes say counts only when the first hub is created. docs/settings.md explains every setting.";
 
-/// Create and delete hubs; show and change their names, limits, retention and certificate
+/// Create, move and delete hubs; show and change their settings, certificate and addresses
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct HubArgs {
@@ -48,6 +52,8 @@ enum HubCommand {
     Create(create::CreateArgs),
     List(list::ListArgs),
     Delete(delete::DeleteArgs),
+    Move(relocate::MoveArgs),
+    Address(address::AddressArgs),
 }
 
 /// Show every setting, and its default where it has another value
@@ -70,6 +76,8 @@ impl HubArgs {
             HubCommand::Create(args) => args.execute().await,
             HubCommand::List(args) => args.execute().await,
             HubCommand::Delete(args) => args.execute().await,
+            HubCommand::Move(args) => args.execute().await,
+            HubCommand::Address(args) => args.execute().await,
         }
     }
 }

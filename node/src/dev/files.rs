@@ -107,6 +107,7 @@ pub(super) fn prepare(
                 ..HttpConfig::default()
             },
             proxy: ProxyConfig::default(),
+            addresses: Default::default(),
             sessions: Timings::default(),
             limits: Limits::default(),
             log: LogConfig::default(),

@@ -235,6 +235,11 @@ impl ServiceError {
         matches!(self, Self::Refused(refusal) if refusal.is(ErrorCode::IotHubUnauthorizedAccess))
     }
 
+    /// Whether the hub says that there is no such thing.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::NOT_FOUND)
+    }
+
     /// Whether the hub says that the identity exists already.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::CONFLICT)

@@ -41,6 +41,12 @@ impl Bar {
         self.0.set_position(position);
     }
 
+    /// For work whose total is an estimate that changes.
+    pub(crate) fn at_of(&self, position: u64, total: u64) {
+        self.0.set_length(total);
+        self.at(position);
+    }
+
     /// A line that stays, above the bar or without one.
     pub(crate) fn note(&self, message: &str) {
         self.0.suspend(|| eprintln!("{}", one_line(message)));

@@ -240,6 +240,15 @@ impl LogStore {
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
+    /// The size of that file system.
+    ///
+    /// # Errors
+    /// As [`LogStore::free_bytes`].
+    pub fn disk_bytes(&self) -> Result<u64, EngineError> {
+        let disk = rustix::fs::statvfs(self.inner.db.path()).map_err(io::Error::from)?;
+        Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
+    }
+
     /// Resolves when a write or fsync has failed. Everything queued and later completes with
     /// [`EngineError::Poisoned`], and the node must restart.
     pub fn failed(&self) -> Failed {

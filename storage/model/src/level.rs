@@ -13,6 +13,7 @@ use std::fmt;
 /// | 1 | everything that the first release knows |
 /// | 2 | the meta state holds the level; entries of partitions carry it as their version; numbers of events may have gaps |
 /// | 3 | further hubs, their certificates, and the cluster key |
+/// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -25,8 +26,10 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// The first level with several hubs in a cluster.
     pub const HUBS: Self = Self(3);
+    /// The first level with hubs that move, and have addresses.
+    pub const MOVES: Self = Self(4);
     /// The highest that this release knows.
-    pub const NEWEST: Self = Self::HUBS;
+    pub const NEWEST: Self = Self::MOVES;
 }
 
 impl Default for Level {

@@ -32,6 +32,7 @@ use crate::read_view::ReadView;
 use crate::shared::{Published, Shared};
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
+use crate::table::{EVENT, OF_A_PARTITION};
 
 /// Reads a partition. Cheap to clone. Reading rows blocks on the disk.
 #[derive(Debug, Clone)]
@@ -95,6 +96,22 @@ impl Reader {
             .into_iter()
             .map(|index| index.path)
             .collect())
+    }
+
+    /// Roughly how many bytes a copy of the partition has: its events as they were sent, and its other rows as they
+    /// lie on disk.
+    ///
+    /// # Errors
+    /// A database error.
+    pub fn approximate_bytes(&self) -> Result<u64, PartitionError> {
+        let prefix = self.shared.published().prefix;
+        let mut bytes = self.event_bytes();
+        for table in OF_A_PARTITION.into_iter().filter(|table| *table != EVENT) {
+            bytes += self
+                .store
+                .approximate_size(table, &prefix.start(), &prefix.end())?;
+        }
+        Ok(bytes)
     }
 
     pub(crate) fn row(&self) -> PartitionRow {

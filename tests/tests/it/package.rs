@@ -107,6 +107,7 @@ fn a_package_has_all_that_a_server_needs() {
     for file in [
         "/usr/bin/roost",
         "/usr/lib/systemd/system/roost.service",
+        "/usr/lib/systemd/system/roost-addresses.service",
         "/usr/share/bash-completion/completions/roost",
         "/usr/share/doc/roost/docs/operations.md",
         "/usr/share/doc/roost/examples/node.toml",

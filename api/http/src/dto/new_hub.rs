@@ -25,6 +25,8 @@ pub(crate) struct NewHubRequest {
     /// Replicas of each partition; as the first hub has when absent.
     #[schema(minimum = 1, maximum = 7)]
     replication: Option<i64>,
+    /// The nodes on which it is to live; any when absent.
+    pub(crate) nodes: Option<Vec<u64>>,
 }
 
 /// A hub that was created.
@@ -120,7 +122,7 @@ mod tests {
             (r#"{"name":"b","partitions":0}"#, "partitions"),
             (r#"{"name":"b","partitions":65540}"#, "partitions"),
             (r#"{"name":"b","replication":8}"#, "replication"),
-            (r#"{"name":"b","nodes":[1]}"#, "nodes"),
+            (r#"{"name":"b","machines":[1]}"#, "machines"),
         ] {
             let error = unit(text).unwrap_err();
             assert!(error.text().contains(member), "{text}: {error}");

@@ -50,11 +50,20 @@ impl From<AdminError> for ApiError {
 impl From<HubAdminError> for ApiError {
     fn from(error: HubAdminError) -> Self {
         let code = match &error {
-            HubAdminError::Rejected(MetaRejection::UnknownUnit) => Code::NOT_FOUND,
+            HubAdminError::Rejected(
+                MetaRejection::UnknownUnit
+                | MetaRejection::UnknownAddress(_)
+                | MetaRejection::NotMoving,
+            ) => Code::NOT_FOUND,
+            HubAdminError::Rejected(
+                MetaRejection::InvalidAddress(_) | MetaRejection::TooFewNodes { .. },
+            ) => ErrorCode::ArgumentInvalid.into(),
             HubAdminError::Rejected(MetaRejection::NotFormed) | HubAdminError::Unavailable(_) => {
                 ErrorCode::ServiceUnavailable.into()
             }
-            HubAdminError::Rejected(_) | HubAdminError::UpgradeUnfinished => Code::CONFLICT,
+            HubAdminError::Rejected(_)
+            | HubAdminError::UpgradeUnfinished
+            | HubAdminError::Impossible(_) => Code::CONFLICT,
         };
         ApiError::new(code, error.to_string())
     }

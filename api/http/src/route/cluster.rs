@@ -101,7 +101,7 @@ pub(crate) async fn upgrade(call: Call) -> Answer {
 
 /// Makes the cluster key, or replaces it. Roost's own.
 ///
-/// From then on `/admin/cluster` and `/admin/hubs` accept only this key. It is shown once.
+/// From then on `/admin/cluster`, `/admin/hubs` and `/admin/addresses` accept only this key. It is shown once.
 #[utoipa::path(post, path = "/admin/cluster/key", tag = "admin", operation_id = "replaceClusterKey",
     responses(
         (status = 200, body = ClusterKeyDocument), (status = 400, body = ErrorBody),

@@ -1,18 +1,19 @@
 //! `/admin/hubs`: the operator lists, creates and deletes hubs.
 
 use actix_web::http::StatusCode;
+use roost_model::UnitId;
 
 use crate::audit::Record;
 use crate::call::Call;
 use crate::credentials::{connection_string, new_policies};
-use crate::dto::{CreatedHubDocument, ErrorBody, NewHubRequest};
+use crate::dto::{CreatedHubDocument, ErrorBody, NewHubRequest, node_set};
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Lists the hubs of the cluster. Roost's own.
 ///
-/// Each has `id`, `name`, `aliases`, `partitions`, `replication`, `nodes`, and `led`: the number of its partitions
-/// that have a leader.
+/// Each has `id`, `name`, `aliases`, `partitions`, `replication`, `nodes`, `led` (the number of its partitions that have
+/// a leader), `home` (the nodes to which it is confined), `addresses` and `moving`.
 #[utoipa::path(get, path = "/admin/hubs", tag = "admin", operation_id = "listHubs",
     responses(
         (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody),
@@ -32,7 +33,8 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn create(mut call: Call) -> Answer {
-    let request: NewHubRequest = call.json().await?;
+    let mut request: NewHubRequest = call.json().await?;
+    let home = node_set(request.nodes.take());
     let unit = request.into_unit(first_replication(&call)?, new_policies()?)?;
     let name = &unit.settings.configuration.name;
     Record::set_subject(&call.request, name.as_str());
@@ -50,7 +52,7 @@ pub(crate) async fn create(mut call: Call) -> Answer {
             .map(|policy| (policy.name.clone(), connection_string(name, policy)))
             .collect(),
     };
-    call.on_cluster(|cluster| async move { cluster.create_hub(unit).await })
+    call.on_cluster(|cluster| async move { cluster.create_hub_on(unit, home).await })
         .await??;
     respond::with_status(StatusCode::CREATED, &created)
 }
@@ -65,17 +67,23 @@ pub(crate) async fn create(mut call: Call) -> Answer {
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn delete(mut call: Call) -> Answer {
-    let given = call.params.get("name").to_owned();
-    call.select_hub(&given)?;
-    let (id, name) = (call.edge().unit().id(), call.edge().hub());
-    Record::set_hub(&call.request, name.as_str());
-    if !name.matches(&given) {
+    let id = select_hub_of_path(&mut call)?;
+    let (given, name) = (call.params.get("name"), call.edge().hub());
+    if !name.matches(given) {
         let text = format!("{given} is an alias of the hub {name}; a hub is deleted by its name");
         return Err(ApiError::invalid(text));
     }
     call.on_cluster(|cluster| async move { cluster.delete_hub(id).await })
         .await??;
     respond::nothing()
+}
+
+/// Selects the hub with the name or alias in the path, also for the audit log.
+pub(super) fn select_hub_of_path(call: &mut Call) -> Result<UnitId, ApiError> {
+    let given = call.params.get("name").to_owned();
+    call.select_hub(&given)?;
+    Record::set_hub(&call.request, call.edge().hub().as_str());
+    Ok(call.edge().unit().id())
 }
 
 fn first_replication(call: &Call) -> Result<u8, ApiError> {

@@ -1,5 +1,5 @@
 use std::fmt::Display;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal};
@@ -57,13 +57,54 @@ impl Network {
         Ok(network)
     }
 
-    pub(super) fn address(&self, place: u64) -> Ipv4Addr {
+    pub(in crate::nemesis) fn address(&self, place: u64) -> Ipv4Addr {
         let last = u8::try_from(place).unwrap_or(u8::MAX);
         Ipv4Addr::new(10, 213, self.tag, last)
     }
 
+    pub(in crate::nemesis) fn address_v6(&self, place: u64) -> Ipv6Addr {
+        let last = u16::try_from(place).unwrap_or(u16::MAX);
+        Ipv6Addr::new(0xfd00, 0x213, self.tag.into(), 0, 0, 0, 0, last)
+    }
+
+    /// Gives the clients and every place an IPv6 address, too.
+    pub(in crate::nemesis) fn add_ipv6(&self) -> anyhow::Result<()> {
+        let own = format!("{}/64", self.address_v6(254));
+        run(&["ip", "address", "add", &own, "dev", &self.bridge(), "nodad"])?;
+        (1..=self.places)
+            .try_for_each(|place| self.change_address(place, "add", self.address_v6(place).into()))
+    }
+
+    /// Adds an address of the network to a place's interface, or deletes it (`del`).
+    pub(in crate::nemesis) fn change_address(
+        &self,
+        place: u64,
+        verb: &str,
+        ip: IpAddr,
+    ) -> anyhow::Result<()> {
+        let (space, address) = (
+            self.space(place),
+            format!("{ip}/{}", if ip.is_ipv4() { 24 } else { 64 }),
+        );
+        let mut words = vec!["ip", "-n", &space, "address", verb, &address, "dev", PORT];
+        words.extend(ip.is_ipv6().then_some("nodad"));
+        run(&words).map(drop)
+    }
+
+    /// Pulls the cable of a place, or plugs it in again.
+    pub(in crate::nemesis) fn plug(&self, place: u64, is_in: bool) -> anyhow::Result<()> {
+        run(&[
+            "ip",
+            "link",
+            "set",
+            &self.outer(place),
+            if is_in { "up" } else { "down" },
+        ])
+        .map(drop)
+    }
+
     /// Words that start a command in a place's namespace. It keeps the process's number.
-    pub(super) fn launcher(&self, place: u64) -> Vec<String> {
+    pub(in crate::nemesis) fn launcher(&self, place: u64) -> Vec<String> {
         let space = format!("--net=/run/netns/{}", self.space(place));
         vec!["nsenter".to_owned(), space, "--".to_owned()]
     }
@@ -136,7 +177,7 @@ impl Network {
         Wire::lay(&self.bridge(), &self.outer(place), words)
     }
 
-    fn filter(&self, place: u64, rules: &str) -> anyhow::Result<String> {
+    pub(in crate::nemesis) fn filter(&self, place: u64, rules: &str) -> anyhow::Result<String> {
         run(&["ip", "netns", "exec", &self.space(place), "nft", rules])
     }
 
@@ -145,7 +186,7 @@ impl Network {
         outer(self.tag, place)
     }
 
-    fn bridge(&self) -> String {
+    pub(in crate::nemesis) fn bridge(&self) -> String {
         bridge(self.tag)
     }
 

@@ -3,8 +3,8 @@
 use roost_model::UnitId;
 
 use super::*;
-use crate::sim::hubs::{Schedule, SimHubs};
-use crate::sim::{invariant, run};
+use crate::sim::hubs::Schedule;
+use crate::sim::invariant;
 
 /// A world with two hubs and their devices, and the number of the second hub.
 fn with_two_hubs(name: &str) -> (World, SimHubs, UnitId) {
@@ -19,12 +19,6 @@ fn with_two_hubs(name: &str) -> (World, SimHubs, UnitId) {
     assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
     let second = hubs.living().nth(1).unwrap().id;
     (world, hubs, second)
-}
-
-fn assert_all_promises_hold(world: &mut World, hubs: &mut SimHubs) {
-    run::prove_liveness(world, hubs).unwrap();
-    assert_eq!(run::stop_clients(world, hubs).unwrap(), [""; 0]);
-    assert_eq!(run::check_promises(world, hubs).unwrap(), [""; 0]);
 }
 
 #[test]

@@ -7,6 +7,7 @@ use roost_model::{Incarnation, NodeId};
 use super::{NODES, World};
 use crate::sim::node::SimNode;
 use crate::sim::operator;
+use crate::sim::random::Random;
 
 /// Nodes that may join in a run.
 const NEWCOMERS: usize = 2;
@@ -25,6 +26,7 @@ enum Change {
     Join,
     Leave,
     FinishUpgrade,
+    Move,
 }
 
 impl World {
@@ -54,7 +56,7 @@ impl World {
     /// # Errors
     /// When it does not start.
     pub(in crate::sim) fn join(&mut self) -> anyhow::Result<()> {
-        let new = NodeId(NODES + 1 + self.newcomers.len() as u64);
+        let new = NodeId(NODES.max(self.founders.len() as u64) + 1 + self.newcomers.len() as u64);
         self.newcomers.insert(new);
         self.add(new.get())?;
         self.start(new)
@@ -68,7 +70,7 @@ impl World {
         }
     }
 
-    /// Has every process that stays let in who is to join, remove who is to leave, and finish the upgrade.
+    /// Has every process that stays let in who is to join, remove who is to leave, finish the upgrade, and move things.
     pub(super) fn operate(&mut self) {
         let mut orders = std::mem::take(&mut self.orders);
         for node in self.nodes.values().filter(|node| self.stays(node.id())) {
@@ -86,6 +88,10 @@ impl World {
             };
             if order(node.id(), Change::FinishUpgrade) {
                 operator::finish_upgrade(node, self.history());
+            }
+            if self.conditions.moves && order(node.id(), Change::Move) {
+                let random = Random::new(self.seed, &format!("moves {} {incarnation}", node.id()));
+                operator::keep_moving(node, &self.lan, self.is_moving.clone(), random);
             }
             let others = self.nodes.keys().filter(|other| **other != node.id());
             for other in others.copied() {

@@ -1,5 +1,7 @@
 //! The rules for several hubs in one cluster: names are unique, numbers are never reused.
 
+use std::collections::BTreeSet;
+
 use roost_engine::GroupId;
 use roost_model::limits::MAX_PARTITIONS;
 use roost_model::{HubConfiguration, HubName, NodeId, PartitionId, SharedAccessPolicy, UnitId};
@@ -9,7 +11,6 @@ use crate::ids::{FIRST_UNIT, LAST_UNIT, partition_group, partition_of_group};
 use crate::meta::command::NewUnit;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubCertificate;
-use crate::placement::{self, Load};
 
 /// The settings of all hubs are one row, which every change writes anew.
 const MAX_HUBS: usize = 100;
@@ -27,6 +28,13 @@ impl MetaState {
     /// The name of a hub.
     pub fn hub_name(&self, unit: UnitId) -> Option<&HubName> {
         Some(&self.units.get(&unit)?.settings.configuration.name)
+    }
+
+    /// The same for log lines and metrics; empty for a hub that is not there.
+    pub(crate) fn hub_label(&self, unit: UnitId) -> String {
+        self.hub_name(unit)
+            .map(ToString::to_string)
+            .unwrap_or_default()
     }
 
     /// Whether a hub was there and is gone. A state that lags, as after a crash, also lacks hubs that are still to
@@ -63,7 +71,11 @@ impl MetaState {
         name.map(|name| format!(" of {name}")).unwrap_or_default()
     }
 
-    pub(super) fn create_unit(&mut self, unit: NewUnit) -> Result<MetaOutcome, MetaRejection> {
+    pub(super) fn create_unit(
+        &mut self,
+        unit: NewUnit,
+        home: BTreeSet<NodeId>,
+    ) -> Result<MetaOutcome, MetaRejection> {
         if self.cluster_key.is_none() {
             return Err(MetaRejection::NoClusterKey);
         }
@@ -88,7 +100,8 @@ impl MetaState {
         if self.last_unit == LAST_UNIT {
             return Err(MetaRejection::UnitIdsUsedUp);
         }
-        self.insert_unit(UnitId(self.last_unit.0 + 1), unit);
+        self.check_home(&home, unit.replication)?;
+        self.insert_unit(UnitId(self.last_unit.0 + 1), unit, home);
         Ok(self.next_revision())
     }
 
@@ -96,9 +109,10 @@ impl MetaState {
     pub(crate) fn check_majorities(
         &self,
         unit: &NewUnit,
+        home: &BTreeSet<NodeId>,
         is_up: impl Fn(NodeId) -> bool,
     ) -> Result<(), MetaRejection> {
-        for nodes in self.first_placement(unit) {
+        for nodes in self.first_placement(unit, home) {
             let down: Vec<_> = nodes.iter().filter(|node| !is_up(**node)).collect();
             if let Some(node) = down.first().filter(|_| down.len() * 2 >= nodes.len()) {
                 return Err(MetaRejection::NodeIsDown(**node));
@@ -107,17 +121,15 @@ impl MetaState {
         Ok(())
     }
 
-    fn first_placement(&self, unit: &NewUnit) -> Vec<Vec<NodeId>> {
-        let mut load = Load::new(self.nodes.keys().copied());
-        self.units
-            .values()
-            .for_each(|other| load.add(&other.placement));
+    fn first_placement(&self, unit: &NewUnit, home: &BTreeSet<NodeId>) -> Vec<Vec<NodeId>> {
         let unplaced = vec![Vec::new(); usize::from(unit.partitions)];
-        placement::plan(&unplaced, &load, unit.replication)
+        self.load_without(None)
+            .plan(&unplaced, home, unit.replication, 1)
     }
 
-    pub(super) fn insert_unit(&mut self, id: UnitId, unit: NewUnit) {
-        let placement = self.first_placement(&unit);
+    pub(super) fn insert_unit(&mut self, id: UnitId, unit: NewUnit, home: BTreeSet<NodeId>) {
+        let placement = self.first_placement(&unit, &home);
+        self.set_home(id, home);
         let record = UnitRecord {
             replication: unit.replication,
             initial: placement.clone(),
@@ -137,6 +149,10 @@ impl MetaState {
         }
         self.units.remove(&unit);
         self.certificates.remove(&unit);
+        self.homes.remove(&unit);
+        self.usage.weights.remove(&unit);
+        self.moving.take_if(|moving| moving.unit == unit);
+        self.addresses.retain(|_, address| address.unit != unit);
         Ok(self.next_revision())
     }
 
@@ -174,7 +190,7 @@ impl MetaState {
         }
     }
 
-    fn next_revision(&mut self) -> MetaOutcome {
+    pub(super) fn next_revision(&mut self) -> MetaOutcome {
         self.revision += 1;
         MetaOutcome::Revised(self.revision)
     }

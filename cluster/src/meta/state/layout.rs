@@ -28,6 +28,12 @@ impl Encode for MetaState {
             self.cluster_key.encode(encoder)?;
             self.certificates.encode(encoder)?;
         }
+        if self.level >= Level::MOVES {
+            self.homes.encode(encoder)?;
+            self.moving.encode(encoder)?;
+            self.usage.encode(encoder)?;
+            self.addresses.encode(encoder)?;
+        }
         Ok(())
     }
 }
@@ -44,6 +50,10 @@ impl Decode<Version> for MetaState {
             revision: decode_since(Level::HUBS, decoder)?,
             cluster_key: decode_since(Level::HUBS, decoder)?,
             certificates: decode_since(Level::HUBS, decoder)?,
+            homes: decode_since(Level::MOVES, decoder)?,
+            moving: decode_since(Level::MOVES, decoder)?,
+            usage: decode_since(Level::MOVES, decoder)?,
+            addresses: decode_since(Level::MOVES, decoder)?,
         })
     }
 }

@@ -4,8 +4,10 @@ use super::*;
 use crate::meta::AccessCommand;
 
 mod access;
+mod addresses;
 mod configuration;
 mod hubs;
+mod moves;
 
 fn settings() -> HubSettings {
     let name = HubName::parse("hub.local").unwrap();

@@ -30,6 +30,10 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_REPLICATION)))]
     replication: Option<u8>,
 
+    /// The nodes on which it is to live, such as 4,5,6 [default: any]
+    #[arg(long, value_name = "IDS", value_delimiter = ',')]
+    nodes: Vec<u64>,
+
     /// Print the new hub as JSON
     #[arg(long)]
     json: bool,
@@ -50,12 +54,15 @@ impl CreateArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let target = self.target.resolve_cluster()?;
         let client = ServiceClient::new(&target)?;
-        let body = json!({
+        let mut body = json!({
             "name": self.name,
             "aliases": self.alias,
             "partitions": self.partitions,
             "replication": self.replication,
         });
+        if !self.nodes.is_empty() {
+            body["nodes"] = json!(self.nodes);
+        }
         let answer = client
             .send_json(Method::POST, &["admin", "hubs"], &body)
             .await?;

@@ -1,6 +1,6 @@
 //! `roost hub delete`
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::Args;
 use roost_cluster::{FIRST_UNIT, MetaRejection};
 use roost_model::HubName;
@@ -27,11 +27,7 @@ impl DeleteArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let name = &self.name;
-        let hubs: Vec<HubSummary> = client.get(&["admin", "hubs"], &[]).await?.json().await?;
-        let hub = hubs.iter().find(|hub| hub.answers_to(name));
-        let hub = hub.with_context(|| {
-            format!("the cluster has no hub {name}; `roost hub list` shows its hubs")
-        })?;
+        let hub = HubSummary::fetch(&client, name).await?;
         ensure!(hub.id != FIRST_UNIT.0, MetaRejection::FirstHub);
         ensure!(
             name.matches(&hub.name),

@@ -87,7 +87,10 @@ impl<'v> Value<'v> {
 
     /// Null, boolean, number or text.
     pub fn is_primitive(&self) -> bool {
-        !matches!(self, Self::Undefined | Self::Array | Self::List(_) | Self::Object)
+        !matches!(
+            self,
+            Self::Undefined | Self::Array | Self::List(_) | Self::Object
+        )
     }
 
     /// The order of two primitives of one type; of anything else there is none.

@@ -71,6 +71,14 @@ POST   /admin/cluster/key                                              O
 GET    /admin/hubs                                                     O
 POST   /admin/hubs                                                     O
 DELETE /admin/hubs/{name}                                              O
+GET    /admin/hubs/{name}/move                                         O
+POST   /admin/hubs/{name}/move                                         O
+DELETE /admin/hubs/{name}/move                                         O
+PUT    /admin/hubs/{name}/addresses/{ip}                               O
+DELETE /admin/hubs/{name}/addresses/{ip}                               O
+POST   /admin/hubs/{name}/addresses/{ip}/move                          O
+GET    /admin/addresses                                                O
+POST   /admin/addresses/spread                                         O
 GET    /admin/hub/certificate                                          O
 PUT    /admin/hub/certificate                                          O
 DELETE /admin/hub/certificate                                          O

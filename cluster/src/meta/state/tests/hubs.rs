@@ -140,10 +140,13 @@ fn hubs_are_stored_at_their_level_and_proposed_at_no_lower_one() {
 fn a_hub_is_created_only_where_each_partition_has_a_majority() {
     let (state, mut unit) = (with_hubs(&[1]), new_unit("b.local", 4));
     let is_up = |node| node != NodeId(2);
-    assert_eq!(state.check_majorities(&unit, is_up), Ok(()));
+    assert_eq!(
+        state.check_majorities(&unit, &BTreeSet::new(), is_up),
+        Ok(())
+    );
     unit.replication = 2;
     assert_eq!(
-        state.check_majorities(&unit, is_up),
+        state.check_majorities(&unit, &BTreeSet::new(), is_up),
         Err(MetaRejection::NodeIsDown(NodeId(2)))
     );
 }

@@ -1,0 +1,96 @@
+//! The IP addresses of hubs: the operator lists, adds, removes and moves them.
+
+use std::net::IpAddr;
+
+use roost_model::NodeId;
+
+use super::hubs::select_hub_of_path;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::{AddressMoveRequest, ErrorBody};
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+/// Lists the addresses of all hubs. Roost's own.
+///
+/// Each has `address`, `hub`, `node`, `held`, and `problem`, which is null when nothing is wrong.
+#[utoipa::path(get, path = "/admin/addresses", tag = "admin", operation_id = "listAddresses",
+    responses(
+        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let addresses = call.on_cluster(|cluster| async move { cluster.addresses().await });
+    respond::document(&addresses.await?)
+}
+
+/// Gives a hub an address; answers with all addresses once a node holds it. Roost's own.
+///
+/// Refused with 409 if none of the hub's nodes may hold it, or another machine or hub has it.
+#[utoipa::path(put, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "addAddress",
+    params(("name" = String, Path, description = "Name or alias of the hub"),
+        ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
+    responses(
+        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn add(mut call: Call) -> Answer {
+    let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
+    call.on_cluster(|cluster| async move { cluster.add_address(unit, ip).await })
+        .await??;
+    list(call).await
+}
+
+/// Takes an address from a hub, and ends the connections to it. Roost's own.
+#[utoipa::path(delete, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "removeAddress",
+    params(("name" = String, Path, description = "Name or alias of the hub"),
+        ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn remove(mut call: Call) -> Answer {
+    let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
+    call.on_cluster(|cluster| async move { cluster.remove_address(unit, ip).await })
+        .await??;
+    respond::nothing()
+}
+
+/// Moves an address to another of its hub's nodes; answers with all addresses once it is there. Roost's own.
+///
+/// The connections to it end, so a request that came over this address gets no answer.
+#[utoipa::path(post, path = "/admin/hubs/{name}/addresses/{ip}/move", tag = "admin", operation_id = "moveAddress",
+    params(("name" = String, Path, description = "Name or alias of the hub"),
+        ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
+    request_body = AddressMoveRequest,
+    responses(
+        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn relocate(mut call: Call) -> Answer {
+    let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
+    let to = call.json::<AddressMoveRequest>().await?.to.map(NodeId);
+    if let Some(to) = to {
+        Record::set_details(&call.request, &format!("to={to}"));
+    }
+    call.on_cluster(|cluster| async move { cluster.move_address(unit, ip, to).await })
+        .await??;
+    list(call).await
+}
+
+/// Spreads the addresses evenly over the nodes of their hubs; answers with all addresses. Roost's own.
+#[utoipa::path(post, path = "/admin/addresses/spread", tag = "admin", operation_id = "spreadAddresses",
+    responses(
+        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn spread(call: Call) -> Answer {
+    call.on_cluster(|cluster| async move { cluster.spread_addresses().await })
+        .await??;
+    list(call).await
+}
+
+fn address_of_path(call: &Call) -> Result<IpAddr, ApiError> {
+    let given = call.params.get("ip");
+    given.parse().map_err(|_| {
+        let given: String = given.chars().take(64).collect();
+        ApiError::invalid(format!(
+            "{given} is no IP address; write it without a prefix length or a port"
+        ))
+    })
+}

@@ -1,0 +1,82 @@
+//! `/admin/hubs/{name}/move`: the operator moves a hub to other nodes.
+
+use actix_web::http::StatusCode;
+use roost_cluster::{DEFAULT_MOVE_RATE, HubAdminError, MetaRejection};
+
+use super::hubs::select_hub_of_path;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::{ErrorBody, HubMoveRequest, node_set};
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+/// Bytes a second. A smaller number was most likely meant with a unit.
+const LEAST_RATE: u64 = 64 << 10;
+
+/// Tells how far a hub's move is. Roost's own.
+///
+/// `phase` is `copying`, `switching` or `addresses`; `waitingFor` names what holds it up. 404 when the hub is not moving.
+#[utoipa::path(get, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "getHubMove",
+    params(("name" = String, Path, description = "Name or alias of the hub")),
+    responses(
+        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(mut call: Call) -> Answer {
+    let unit = select_hub_of_path(&mut call)?;
+    let progress = call.on_cluster(|cluster| async move { cluster.move_progress(unit).await });
+    let progress = progress
+        .await?
+        .ok_or(HubAdminError::Rejected(MetaRejection::NotMoving))?;
+    respond::document(&progress)
+}
+
+/// Begins to move a hub with its addresses to other nodes, while it serves. Roost's own.
+///
+/// Refused with 409 while another move is under way, and if a new node is down or lacks room.
+#[utoipa::path(post, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "moveHub",
+    params(("name" = String, Path, description = "Name or alias of the hub")),
+    request_body = HubMoveRequest,
+    responses(
+        (status = 202, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn begin(mut call: Call) -> Answer {
+    let unit = select_hub_of_path(&mut call)?;
+    let request: HubMoveRequest = call.json().await?;
+    if request.to.is_none() {
+        return Err(ApiError::missing(
+            "a move needs `to`, the list of the hub's future nodes",
+        ));
+    }
+    let (to, rate) = (
+        node_set(request.to),
+        request.rate.unwrap_or(DEFAULT_MOVE_RATE),
+    );
+    if rate < LEAST_RATE {
+        return Err(ApiError::invalid(format!(
+            "rate is at least {LEAST_RATE} bytes a second"
+        )));
+    }
+    let nodes: Vec<u64> = to.iter().map(|node| node.get()).collect();
+    Record::set_details(&call.request, &format!("to={nodes:?}; rate={rate}"));
+    call.on_cluster(|cluster| async move { cluster.begin_move(unit, to, rate).await })
+        .await??;
+    respond::with_status(
+        StatusCode::ACCEPTED,
+        &serde_json::json!({ "to": nodes, "rate": rate }),
+    )
+}
+
+/// Gives a move up; the new nodes drop what they have. Roost's own.
+///
+/// Refused with 409 once the move has switched to them.
+#[utoipa::path(delete, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "abortHubMove",
+    params(("name" = String, Path, description = "Name or alias of the hub")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn abort(mut call: Call) -> Answer {
+    let unit = select_hub_of_path(&mut call)?;
+    call.on_cluster(|cluster| async move { cluster.abort_move(unit).await })
+        .await??;
+    respond::nothing()
+}

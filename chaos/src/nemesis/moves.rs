@@ -1,0 +1,117 @@
+//! A hub with an IP address of its own, on three of six nodes: the address fails over, and the hub moves.
+//!
+//! ```text
+//!  devices, a prober and an ARP sniffer ── bridge ─┬─ [namespace: node and keeper] × 6
+//!                                                  └─ [namespace: a stranger]
+//! ```
+//!
+//! All devices dial the hub's address. Each [`Step`] is measured from the outside, and in the end every acknowledged
+//! message must be stored.
+
+mod clients;
+mod failover;
+mod refusals;
+mod relocation;
+mod report;
+mod site;
+mod watchers;
+
+use std::path::PathBuf;
+
+use clap::ValueEnum;
+use tokio::task::block_in_place;
+
+use self::clients::Clients;
+pub use self::report::Report;
+use self::site::Site;
+
+/// What is done, and to how large a hub.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    pub steps: Vec<Step>,
+    /// Devices in the registry that never connect.
+    pub registered: usize,
+    /// Devices that send, and how many messages a second each.
+    pub publishers: usize,
+    pub rate: u32,
+    /// Bytes of events that the hub has before anything is done.
+    pub event_bytes: u64,
+    /// For `roost hub move --rate`.
+    pub move_rate: String,
+    /// Whether times beyond their goals break the run. They are for a machine that does nothing else.
+    pub holds_goals: bool,
+    /// Folder for keys, configurations and data; what is in it is lost.
+    pub folder: PathBuf,
+    /// The third byte of all addresses.
+    pub tag: u8,
+}
+
+/// Something that happens to the address, its holder, or the hub.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Step {
+    /// Addresses, moves and callers of the keeper that must be refused.
+    Refusals,
+    /// `roost hub address move`.
+    Planned,
+    /// The holder gets SIGTERM.
+    Stop,
+    /// The holder is killed.
+    Kill,
+    /// The holder and its keeper are killed.
+    KillBoth,
+    /// Only the keeper is killed.
+    KillKeeper,
+    /// The holder gets SIGSTOP.
+    Pause,
+    /// The holder's cable is pulled.
+    Cable,
+    /// The same for a second.
+    CableBriefly,
+    /// The holder and the other nodes do not hear each other, and clients hear all.
+    Split,
+    /// The meta leader is killed, and holds no address.
+    MetaLeader,
+    /// The meta group loses its majority.
+    NoMajority,
+    /// Another machine takes the address while it is held.
+    Stranger,
+    /// An IPv6 address is moved, and its holder loses its cable.
+    Ipv6,
+    /// A move is aborted while it copies.
+    Abort,
+    /// The hub moves to the other three nodes.
+    Move,
+    /// The same, while a node is killed in each phase.
+    MoveWithKills,
+}
+
+/// Runs the steps in their order. None where the machine permits no network namespaces.
+///
+/// # Errors
+/// The cluster cannot be set up, or does not get over a step.
+pub async fn run(plan: &Plan) -> anyhow::Result<Option<Report>> {
+    let Some(mut site) = block_in_place(|| Site::prepare(plan))? else {
+        return Ok(None);
+    };
+    site.start().await?;
+    let clients = Clients::start(&site, plan).await?;
+    let mut report = Report::new(plan.holds_goals);
+    for step in &plan.steps {
+        println!("{step:?}");
+        match step {
+            Step::Refusals => refusals::run(&mut site).await?,
+            Step::Stranger => refusals::stranger_comes(&site).await?,
+            Step::Abort => relocation::abort(&site).await?,
+            Step::Move => report.add(relocation::undisturbed(&mut site, &clients, plan).await?),
+            Step::MoveWithKills => relocation::with_kills(&mut site, plan).await?,
+            Step::Ipv6 => failover::ipv6(&mut site, &clients, &mut report).await?,
+            step => report.add(failover::run(&mut site, &clients, *step).await?),
+        }
+        site.until_well().await?;
+        clients.go_on().await?;
+    }
+    site.operator().verify().await?;
+    let (journals, findings) = clients.finish(&site).await?;
+    report.conclude(&journals, findings);
+    Ok(Some(report))
+}

@@ -1,0 +1,235 @@
+//! What can happen to the holder of an address.
+
+use std::future::ready;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use tokio::time::{Instant, sleep};
+
+use super::Step;
+use super::clients::Clients;
+use super::report::{Report, Row};
+use super::site::{ADDRESS, HUB, NODES, PATIENCE, Site};
+use super::watchers::{Prober, Sniffer};
+use crate::harness::{Signal, until};
+
+/// The holder tells the others of its connections once a second.
+const LISTED: Duration = Duration::from_millis(1500);
+/// Longer than a former holder's right: what it does wrong, it does in this time.
+const AFTERMATH: Duration = Duration::from_secs(4);
+
+/// The name of a step's row, and its goal for new connections in milliseconds.
+fn describe(step: Step) -> (&'static str, Option<u64>) {
+    match step {
+        Step::Planned => ("planned move of the address", Some(50)),
+        Step::Stop => ("the holder is stopped", Some(50)),
+        Step::Kill => ("the holder is killed", Some(1000)),
+        Step::KillBoth => ("holder and keeper are killed", Some(4500)),
+        Step::KillKeeper => ("the keeper is killed", Some(4500)),
+        Step::Pause => ("the holder's process stands still", Some(4500)),
+        Step::Cable => ("power lost, cable pulled", Some(2500)),
+        Step::CableBriefly => ("the cable is back after a second", Some(2500)),
+        Step::Split => ("nodes do not hear the holder, clients do", None),
+        Step::MetaLeader => ("the meta leader is killed", Some(250)),
+        _ => ("the meta group loses its majority", None),
+    }
+}
+
+pub(super) async fn run(site: &mut Site, clients: &Clients, step: Step) -> anyhow::Result<Row> {
+    measure(site, clients, step, site.address()).await
+}
+
+/// A second address, of IPv6: it is moved, fails over, and is removed.
+pub(super) async fn ipv6(
+    site: &mut Site,
+    clients: &Clients,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    site.network.add_ipv6()?;
+    let ip = IpAddr::from(site.network.address_v6(ADDRESS));
+    site.operator()
+        .run(&["hub", "address", "add", HUB, &ip.to_string()])
+        .await?;
+    for (step, name) in [
+        (Step::Planned, "IPv6: planned move"),
+        (Step::Cable, "IPv6: cable pulled"),
+    ] {
+        report.add(Row {
+            name,
+            ..measure(site, clients, step, ip).await?
+        });
+        site.until_well().await?;
+    }
+    site.operator().run(&["hub", "address", "spread"]).await?;
+    let holders = [site.holder(ip).await?, site.holder(site.address()).await?];
+    ensure!(
+        holders[0] != holders[1],
+        "both addresses stay at node {}",
+        holders[0]
+    );
+    let prober = Prober::start(ip).await?;
+    site.operator()
+        .run(&["hub", "address", "remove", HUB, &ip.to_string()])
+        .await?;
+    until_unserved(&prober).await
+}
+
+async fn until_unserved(prober: &Prober) -> anyhow::Result<()> {
+    until("an address that is gone", PATIENCE, || {
+        ready(prober.is_unserved().then_some(()).ok_or("it serves"))
+    })
+    .await
+}
+
+async fn measure(
+    site: &mut Site,
+    clients: &Clients,
+    step: Step,
+    ip: IpAddr,
+) -> anyhow::Result<Row> {
+    let victims = choose_victims(site, step, ip).await?;
+    site.via = (1..=NODES)
+        .find(|id| !victims.contains(id))
+        .context("no node is left")?;
+    let idle = clients.connect_idle(ip).await?;
+    let sniffer = ip
+        .is_ipv4()
+        .then(|| Sniffer::start(&site.network.bridge(), ip))
+        .transpose()?;
+    sleep(LISTED).await;
+    let prober = Prober::start(ip).await?;
+    let begin = Instant::now();
+    strike(site, step, &victims, ip).await?;
+    let keeps_connections = matches!(step, Step::MetaLeader | Step::CableBriefly);
+    let idle_told = match keeps_connections {
+        true => None,
+        false => Some(idle.until_told().await? - begin),
+    };
+    if step == Step::NoMajority {
+        until_unserved(&prober).await?;
+    } else {
+        prober.until_served().await?;
+        sleep(AFTERMATH).await;
+    }
+    let gap = prober.longest_gap();
+    heal(site, step, &victims).await?;
+    sleep(AFTERMATH).await;
+    prober.until_served().await?;
+    clients.go_on().await?;
+    let (name, goal) = describe(step);
+    Ok(Row {
+        name,
+        span: (begin, Instant::now()),
+        // The start of a node takes the processors, and is no part of the step.
+        gap: if step == Step::NoMajority {
+            prober.longest_gap()
+        } else {
+            gap
+        },
+        goal: goal.map(Duration::from_millis),
+        idle_told,
+        two_owners: match sniffer {
+            Some(sniffer) => Some(sniffer.overlap().await?),
+            None => None,
+        },
+        reconnects_allowed: match step {
+            Step::MetaLeader => Some(0),
+            Step::Planned | Step::Stop | Step::Kill => Some(1),
+            _ => None,
+        },
+        reconnects: 0,
+        note: String::new(),
+    })
+}
+
+async fn choose_victims(site: &Site, step: Step, ip: IpAddr) -> anyhow::Result<Vec<u64>> {
+    let holder = site.holder(ip).await?;
+    Ok(match step {
+        Step::MetaLeader => {
+            let leader = site.fleet.service(site.via)?.cluster().await?.meta_leader;
+            if leader == Some(holder) {
+                site.operator()
+                    .run(&["hub", "address", "move", HUB, &ip.to_string()])
+                    .await?;
+            }
+            vec![leader.context("no meta leader")?]
+        }
+        // Five of the six vote.
+        Step::NoMajority => (1..=NODES).filter(|id| *id != holder).take(4).collect(),
+        _ => vec![holder],
+    })
+}
+
+async fn strike(site: &mut Site, step: Step, victims: &[u64], ip: IpAddr) -> anyhow::Result<()> {
+    let victim = victims[0];
+    match step {
+        Step::Planned => drop(
+            site.operator()
+                .run(&["hub", "address", "move", HUB, &ip.to_string()])
+                .await?,
+        ),
+        Step::Stop => site.fleet.signal(victim, Signal::TERM)?,
+        Step::Kill | Step::MetaLeader | Step::NoMajority => {
+            for victim in victims {
+                site.fleet.kill(*victim)?;
+            }
+        }
+        Step::KillBoth => {
+            site.kill_keeper(victim).await?;
+            site.fleet.kill(victim)?;
+        }
+        Step::KillKeeper => site.kill_keeper(victim).await?,
+        Step::Pause => site.fleet.signal(victim, Signal::STOP)?,
+        Step::Cable => site.network.plug(victim, false)?,
+        Step::CableBriefly => {
+            site.network.plug(victim, false)?;
+            sleep(Duration::from_secs(1)).await;
+            site.network.plug(victim, true)?;
+        }
+        Step::Split => {
+            // Only what comes from the bridge itself gets in: the clients are there.
+            let clients = std::fs::read_to_string(format!(
+                "/sys/class/net/{}/address",
+                site.network.bridge()
+            ))?;
+            let table = |family| {
+                format!(
+                    "add table {family} split; add chain {family} split input {{ type filter hook input priority 0; }}; \
+                 add rule {family} split input iifname != lo ether saddr != {} drop",
+                    clients.trim()
+                )
+            };
+            site.network
+                .filter(victim, &["inet", "arp"].map(table).join("; "))?;
+        }
+        _ => bail!("{step:?} does nothing to a holder"),
+    }
+    Ok(())
+}
+
+async fn heal(site: &mut Site, step: Step, victims: &[u64]) -> anyhow::Result<()> {
+    let victim = victims[0];
+    match step {
+        Step::Stop => {
+            let ended = || ready(site.fleet.ended(victim).transpose().ok_or("it runs"));
+            let status = until("the end of the node", PATIENCE, ended).await??;
+            ensure!(status.success(), "node {victim} ended with {status}");
+            site.restart(victim)
+        }
+        Step::Kill | Step::MetaLeader | Step::NoMajority => {
+            victims.iter().try_for_each(|victim| site.restart(*victim))
+        }
+        Step::KillBoth => site
+            .start_keeper(victim, &[])
+            .and_then(|()| site.restart(victim)),
+        Step::KillKeeper => site.start_keeper(victim, &[]),
+        Step::Pause => site.fleet.signal(victim, Signal::CONT),
+        Step::Cable => site.network.plug(victim, true),
+        Step::Split => site
+            .network
+            .filter(victim, "delete table inet split; delete table arp split")
+            .map(drop),
+        _ => Ok(()),
+    }
+}

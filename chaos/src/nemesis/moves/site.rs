@@ -1,0 +1,188 @@
+//! Six machines with a node and a keeper each, and one for a stranger.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::net::IpAddr;
+use std::process::Stdio;
+
+use anyhow::Context;
+use roost_cluster::AddressStatus;
+use tokio::process::{Child, Command};
+
+use super::Plan;
+use crate::harness::{Fleet, FleetPlan, Logs, Operator, Patience, Place, roost_binary, until};
+use crate::nemesis::ground::{Ground, Network};
+
+pub(super) const HUB: &str = "fleet.example.com";
+pub(super) const NODES: u64 = 6;
+/// The place of the stranger, and the number of an address that nobody has at first.
+pub(super) const STRANGER: u64 = 7;
+pub(super) const SPARE: u64 = 8;
+/// The number of the hub's address. The nodes' certificate covers it.
+pub(super) const ADDRESS: u64 = 9;
+pub(super) const PARTITIONS: u16 = 4;
+pub(super) const PATIENCE: Patience = Patience::seconds(90);
+
+#[derive(Debug)]
+pub(super) struct Site {
+    // Processes end before their namespaces go.
+    pub(super) fleet: Fleet,
+    keepers: BTreeMap<u64, Child>,
+    pub(super) network: Network,
+    _ground: Ground,
+    /// The nodes on which the hub lives.
+    pub(super) home: [u64; 3],
+    /// The node that commands are given to.
+    pub(super) via: u64,
+}
+
+impl Site {
+    /// None where the machine permits no namespaces. Blocks the thread.
+    pub(super) fn prepare(plan: &Plan) -> anyhow::Result<Option<Site>> {
+        let mut ground = Ground::clear(&plan.folder, plan.tag)?;
+        ground.lay_network(STRANGER)?;
+        let Ok(network) = std::mem::replace(&mut ground.network, Err(String::new())) else {
+            return Ok(None);
+        };
+        let fleet = Fleet::prepare(FleetPlan {
+            folder: plan.folder.clone(),
+            first_address: network.address(1),
+            founders: NODES,
+            most: ADDRESS,
+            partitions: PARTITIONS,
+            events: &[],
+            limits: "",
+            retention: 1 << 40,
+            logs: if plan.event_bytes < 1 << 30 {
+                Logs::Short
+            } else {
+                Logs::Usual
+            },
+        })?;
+        let mut site = Site {
+            fleet,
+            keepers: BTreeMap::new(),
+            network,
+            _ground: ground,
+            home: [1, 2, 3],
+            via: 1,
+        };
+        for id in 1..=NODES {
+            let place = Place {
+                address: site.network.address(id),
+                data: site.fleet.data(id),
+                launcher: site.launcher(id),
+            };
+            site.fleet.place(id, place);
+        }
+        Ok(Some(site))
+    }
+
+    /// Starts a command in a node's namespace, with the settings for addresses.
+    pub(super) fn launcher(&self, id: u64) -> Vec<String> {
+        let (v4, v6) = (self.network.address(0), self.network.address_v6(0));
+        let socket = self.fleet.folder().join(format!("keeper-{id}.sock"));
+        let settings = [
+            "env".to_owned(),
+            "ROOST_MQTT__LISTEN=[\"[::]:8883\"]".to_owned(),
+            "ROOST_AMQP__LISTEN=[\"[::]:5671\"]".to_owned(),
+            "ROOST_HTTPS__LISTEN=[\"0.0.0.0:443\",\"[::]:443\"]".to_owned(),
+            "ROOST_HTTPS__PROBES=\"[::]:9600\"".to_owned(),
+            format!("ROOST_ADDRESSES__NETWORKS=[\"{v4}/28\",\"{v6}/64\"]"),
+            format!("ROOST_ADDRESSES__SOCKET={}", socket.display()),
+            "ROOST_ADDRESSES__USER=root".to_owned(),
+        ];
+        [self.network.launcher(id), settings.into()].concat()
+    }
+
+    /// Starts everything, confines the hub to its home, and gives it its address.
+    pub(super) async fn start(&mut self) -> anyhow::Result<()> {
+        for id in 1..=NODES {
+            self.fleet.start(id, 1..=NODES)?;
+            self.start_keeper(id, &[])?;
+        }
+        self.until_well().await?;
+        self.operator()
+            .run(&["hub", "move", HUB, "--to", "1,2,3"])
+            .await?;
+        let address = self.address().to_string();
+        self.operator()
+            .run(&["hub", "address", "add", HUB, &address])
+            .await?;
+        self.until_well().await
+    }
+
+    /// With further settings, as variables.
+    pub(super) fn start_keeper(&mut self, id: u64, settings: &[&str]) -> anyhow::Result<()> {
+        let (folder, words) = (self.fleet.folder(), self.launcher(id));
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(folder.join(format!("keeper-{id}.log")))?;
+        let keeper = Command::new(&words[0])
+            .args(&words[1..])
+            .args(settings)
+            .arg(roost_binary()?)
+            .args(["addresses", "--config"])
+            .arg(folder.join(format!("node-{id}.toml")))
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .kill_on_drop(true)
+            .spawn();
+        self.keepers
+            .insert(id, keeper.context("cannot start a keeper")?);
+        Ok(())
+    }
+
+    pub(super) async fn kill_keeper(&mut self, id: u64) -> anyhow::Result<()> {
+        let mut keeper = self
+            .keepers
+            .remove(&id)
+            .context("the keeper does not run")?;
+        Ok(keeper.kill().await?)
+    }
+
+    pub(super) fn restart(&mut self, id: u64) -> anyhow::Result<()> {
+        self.fleet.start(id, 1..=NODES)
+    }
+
+    pub(super) fn address(&self) -> IpAddr {
+        self.network.address(ADDRESS).into()
+    }
+
+    pub(super) fn operator(&self) -> Operator {
+        self.fleet.operator(self.via)
+    }
+
+    /// The nodes on which the hub does not live.
+    pub(super) fn elsewhere(&self) -> [u64; 3] {
+        self.home.map(|id| (id + 2) % NODES + 1)
+    }
+
+    pub(super) async fn holder(&self, ip: IpAddr) -> anyhow::Result<u64> {
+        let listed = self
+            .operator()
+            .run(&["hub", "address", "list", "--json"])
+            .await?;
+        let listed: Vec<AddressStatus> = serde_json::from_str(&listed)?;
+        let status = listed
+            .iter()
+            .find(|status| status.address == ip && status.held);
+        Ok(status
+            .with_context(|| format!("nobody holds {ip}: {listed:?}"))?
+            .node)
+    }
+
+    /// Waits until every node serves, and `roost cluster status` finds nothing wrong.
+    pub(super) async fn until_well(&self) -> anyhow::Result<()> {
+        for id in 1..=NODES {
+            self.fleet.probes(id)?.until_ready(PATIENCE).await?;
+        }
+        until("a cluster that is well", PATIENCE, async || {
+            self.operator().status().await
+        })
+        .await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,122 @@
+//! Watches an address from the outside: whether new connections are served, and how many machines answer for it.
+
+use std::net::{IpAddr, SocketAddr};
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, interval, timeout};
+
+use super::site::PATIENCE;
+use crate::harness::until;
+
+const EVERY: Duration = Duration::from_millis(5);
+/// A request that takes longer counts as not served; later ones are under way by then.
+const ANSWER: Duration = Duration::from_millis(250);
+const SNIFFER: &str = include_str!("owners.py");
+
+/// Asks for `/healthz` on a new connection every 5 ms.
+#[derive(Debug)]
+pub(super) struct Prober {
+    /// When each request began that was served, and when its answer came, in the order of the answers.
+    served: Arc<Mutex<Vec<(Instant, Instant)>>>,
+    _task: JoinSet<()>,
+}
+
+/// Sends ARP probes on the bridge, and counts who answers.
+#[derive(Debug)]
+pub(super) struct Sniffer(Child);
+
+// === impl Prober ===
+
+impl Prober {
+    /// Returns once a request was served.
+    pub(super) async fn start(ip: IpAddr) -> anyhow::Result<Prober> {
+        let (served, mut task) = (Arc::<Mutex<Vec<_>>>::default(), JoinSet::new());
+        let noted = Arc::clone(&served);
+        task.spawn(async move {
+            let (mut tick, mut requests) = (interval(EVERY), JoinSet::new());
+            loop {
+                tick.tick().await;
+                let (noted, begun) = (Arc::clone(&noted), Instant::now());
+                requests.spawn(async move {
+                    if let Ok(Ok(())) = timeout(ANSWER, ask((ip, 9600).into())).await {
+                        noted.lock().push((begun, Instant::now()));
+                    }
+                });
+                while requests.try_join_next().is_some() {}
+            }
+        });
+        let prober = Prober {
+            served,
+            _task: task,
+        };
+        prober.until_served().await?;
+        Ok(prober)
+    }
+
+    /// Waits until a request is served that begins after now.
+    pub(super) async fn until_served(&self) -> anyhow::Result<()> {
+        let now = Instant::now();
+        until("a new connection that is served", PATIENCE, async || {
+            let last = self.served.lock().last().copied();
+            last.filter(|(begun, _)| *begun > now)
+                .map(drop)
+                .ok_or("none")
+        })
+        .await
+    }
+
+    /// Whether nothing was served for a second.
+    pub(super) fn is_unserved(&self) -> bool {
+        let last = self.served.lock().last().copied();
+        last.is_none_or(|(_, answered)| answered.elapsed() > Duration::from_secs(1))
+    }
+
+    /// The longest time without an answer.
+    pub(super) fn longest_gap(&self) -> Duration {
+        let served = self.served.lock();
+        served
+            .windows(2)
+            .map(|pair| pair[1].1 - pair[0].1)
+            .max()
+            .unwrap_or_default()
+    }
+}
+
+async fn ask(address: SocketAddr) -> anyhow::Result<()> {
+    let mut stream = TcpStream::connect(address).await?;
+    stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").await?;
+    let mut answer = Vec::new();
+    stream.read_to_end(&mut answer).await?;
+    ensure!(answer.starts_with(b"HTTP"), "no answer");
+    Ok(())
+}
+
+// === impl Sniffer ===
+
+impl Sniffer {
+    pub(super) fn start(bridge: &str, ip: IpAddr) -> anyhow::Result<Sniffer> {
+        let sniffer = Command::new("python3")
+            .args(["-c", SNIFFER, bridge, &ip.to_string()])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn();
+        sniffer.map(Sniffer).context("cannot start Python")
+    }
+
+    /// For how long two machines have answered.
+    pub(super) async fn overlap(self) -> anyhow::Result<Duration> {
+        let said = self.0.wait_with_output().await?.stdout;
+        Ok(Duration::from_millis(
+            String::from_utf8(said)?.trim().parse()?,
+        ))
+    }
+}

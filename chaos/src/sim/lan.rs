@@ -1,0 +1,169 @@
+//! The link on which simulated machines answer for a hub's address, and the promise that two seldom do.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::ok;
+use parking_lot::Mutex;
+use roost_cluster::{ADDRESS_RIGHT, AddressKeeper, ClientConnection, Clock as _, Kept};
+use roost_model::NodeId;
+
+use super::node::SimNode;
+
+/// The address of the first hub, in worlds in which it has one.
+pub(super) const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 61));
+/// Milliseconds for which two machines may answer at once: a right, on a clock that is 5 % slow.
+const LONGEST_OVERLAP: u64 = ADDRESS_RIGHT.as_millis() as u64 * 100 / 95 + 1;
+const PROBING: Duration = Duration::from_millis(150);
+
+/// Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SimLan(Arc<Mutex<Link>>);
+
+#[derive(Debug, Default)]
+struct Link {
+    /// Probes find nobody, as when nodes do not hear each other although clients hear them all.
+    is_deaf: bool,
+    holdings: BTreeMap<NodeId, Holding>,
+    /// How often the address was set.
+    takeovers: u64,
+    /// Milliseconds for which two holdings have answered at once, by their numbers.
+    overlaps: BTreeMap<(u64, u64), u64>,
+}
+
+#[derive(Debug)]
+struct Holding {
+    number: u64,
+    process: u32,
+    until: Duration,
+    answers: bool,
+}
+
+/// The keeper beside one process.
+#[derive(Debug)]
+struct SimKeeper {
+    lan: SimLan,
+    node: NodeId,
+    process: u32,
+}
+
+// === impl SimLan ===
+
+impl SimLan {
+    pub(super) fn new(is_deaf: bool) -> SimLan {
+        let link = Link {
+            is_deaf,
+            ..Link::default()
+        };
+        SimLan(Arc::new(Mutex::new(link)))
+    }
+
+    /// A keeper for the process that the node runs now.
+    pub(super) fn keeper(&self, node: &SimNode) -> Arc<dyn AddressKeeper> {
+        Arc::new(SimKeeper {
+            lan: self.clone(),
+            node: node.id(),
+            process: node.process(),
+        })
+    }
+
+    /// One millisecond: the address goes with its process or its right, and a machine that sleeps answers nothing.
+    pub(super) fn step(&self, nodes: &BTreeMap<NodeId, SimNode>) {
+        let link = &mut *self.0.lock();
+        link.holdings.retain(|id, holding| {
+            let Some(node) = nodes
+                .get(id)
+                .filter(|node| node.process() == holding.process)
+            else {
+                return false;
+            };
+            holding.answers = !node.is_machine_still();
+            !holding.answers || node.clock().uptime() < holding.until
+        });
+        let answering = link.holdings.values().filter(|holding| holding.answers);
+        for one in answering.clone() {
+            for other in answering.clone().filter(|other| other.number < one.number) {
+                *link.overlaps.entry((other.number, one.number)).or_default() += 1;
+            }
+        }
+    }
+
+    /// The machines that answer for the address.
+    pub(super) fn owners(&self) -> Vec<NodeId> {
+        let link = self.0.lock();
+        link.holdings
+            .iter()
+            .filter(|(_, holding)| holding.answers)
+            .map(|(node, _)| *node)
+            .collect()
+    }
+
+    /// In milliseconds.
+    pub(super) fn longest_overlap(&self) -> u64 {
+        self.0.lock().overlaps.values().copied().max().unwrap_or(0)
+    }
+
+    pub(super) fn breach(&self) -> Option<String> {
+        let longest = self.longest_overlap();
+        (longest > LONGEST_OVERLAP)
+            .then(|| format!("two machines answered for the address for {longest} ms"))
+    }
+}
+
+// === impl SimKeeper ===
+
+impl AddressKeeper for SimKeeper {
+    fn check(&self, _: IpAddr) -> Kept<'_, ()> {
+        ok(()).boxed()
+    }
+
+    fn probe(&self, _: IpAddr) -> Kept<'_, Option<String>> {
+        let owner = || {
+            let other = self
+                .lan
+                .owners()
+                .into_iter()
+                .find(|owner| *owner != self.node);
+            other
+                .filter(|_| !self.lan.0.lock().is_deaf)
+                .map(|owner| format!("n{owner}"))
+        };
+        async move {
+            if owner().is_none() {
+                tokio::time::sleep(PROBING).await;
+            }
+            Ok(owner())
+        }
+        .boxed()
+    }
+
+    fn hold(&self, _: IpAddr, until: Duration) -> Kept<'_, ()> {
+        let link = &mut *self.lan.0.lock();
+        let holding = link.holdings.entry(self.node).or_insert_with(|| {
+            link.takeovers += 1;
+            Holding {
+                number: link.takeovers,
+                process: self.process,
+                until,
+                answers: false,
+            }
+        });
+        holding.until = until;
+        ok(()).boxed()
+    }
+
+    fn release(&self, _: IpAddr) -> Kept<'_, bool> {
+        ok(self.lan.0.lock().holdings.remove(&self.node).is_some()).boxed()
+    }
+
+    fn connections(&self, _: IpAddr) -> Kept<'_, Vec<ClientConnection>> {
+        ok(Vec::new()).boxed()
+    }
+
+    fn tickle(&self, _: IpAddr, _: Vec<ClientConnection>) -> Kept<'_, ()> {
+        ok(()).boxed()
+    }
+}

@@ -1,0 +1,265 @@
+//! A hub moves between six nodes, and takes its address along.
+
+use std::collections::BTreeSet;
+
+use roost_cluster::{Cluster, MovePhase};
+use roost_engine::{Batch, TableId};
+
+use super::*;
+use crate::sim::invariant;
+use crate::sim::lan::ADDRESS;
+use crate::sim::node::Standstill;
+
+const OLD: [u64; 3] = [1, 2, 3];
+const NEW: [u64; 3] = [4, 5, 6];
+
+fn cluster(world: &World, node: u64) -> Cluster {
+    world.nodes[&NodeId(node)]
+        .services()
+        .unwrap()
+        .system
+        .cluster()
+        .clone()
+}
+
+fn meta(world: &World, node: u64) -> Arc<MetaState> {
+    cluster(world, node).meta().borrow().clone()
+}
+
+/// Runs a command at a node to its end.
+fn command<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    world: &mut World,
+    node: u64,
+    run: impl FnOnce(Cluster) -> F,
+) -> T {
+    let result = done(&world.nodes[&NodeId(node)], run(cluster(world, node)));
+    assert!(world.run_until(LIMIT, |_| result.lock().is_some()).unwrap());
+    result.lock().take().unwrap()
+}
+
+fn start_keepers(world: &World) {
+    for node in world.nodes.values() {
+        let (cluster, keeper) = (cluster(world, node.id().get()), world.lan.keeper(node));
+        node.spawn(async move { cluster.hold_addresses(keeper) });
+    }
+}
+
+fn begin_move(world: &World, to: [u64; 3]) {
+    let cluster = cluster(world, 1);
+    let begun = async move {
+        cluster
+            .begin_move(FIRST_UNIT, to.map(NodeId).into(), 1 << 20)
+            .await
+    };
+    world.nodes[&NodeId(1)].spawn(begun.map(Result::unwrap));
+}
+
+/// Waits until the hub and its address are on these nodes, and nothing of it is on the others.
+fn assert_arrives(world: &mut World, home: [u64; 3]) {
+    let has_rows = |node: &SimNode| {
+        invariant::leftovers(node, FIRST_UNIT)
+            .iter()
+            .any(|left| left.starts_with("rows") && !left.ends_with("meta"))
+    };
+    let holders = |world: &World| -> BTreeSet<u64> {
+        world
+            .nodes
+            .values()
+            .filter(|node| has_rows(node))
+            .map(|node| node.id().get())
+            .collect()
+    };
+    let has_arrived = |world: &mut World| {
+        world.time.now().is_multiple_of(100) && world.has_arrived() && holders(world) == home.into()
+    };
+    assert!(
+        world.run_until(LIMIT, has_arrived).unwrap(),
+        "{:?}",
+        holders(world)
+    );
+    assert!(home.contains(&world.lan.owners()[0].get()));
+}
+
+/// Six nodes; the hub lives on the first three with an address, and its clients work at all of them.
+fn at_home(name: &str) -> (World, SimHubs) {
+    let mut world = formed_by((1..=6).collect(), 1, name);
+    let mut hubs = SimHubs::new(1, &world, None).unwrap();
+    assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
+    start_keepers(&world);
+    pass(&mut world, 100);
+    command(&mut world, 1, |cluster| async move {
+        cluster.add_address(FIRST_UNIT, ADDRESS).await
+    })
+    .unwrap();
+    begin_move(&world, OLD);
+    assert_arrives(&mut world, OLD);
+    hubs.follow(&world);
+    (world, hubs)
+}
+
+#[test]
+fn a_move_outlives_the_death_of_a_node_in_each_phase() {
+    let _in_place = InPlace::enter();
+    let (mut world, mut hubs) = at_home("phases");
+    begin_move(&world, NEW);
+    for phase in [
+        MovePhase::Copying,
+        MovePhase::Switching,
+        MovePhase::Addresses,
+    ] {
+        let has_begun = |world: &mut World| {
+            meta(world, 1)
+                .moving
+                .as_ref()
+                .is_some_and(|moving| moving.phase == phase)
+        };
+        assert!(world.run_until(LIMIT, has_begun).unwrap(), "{phase:?}");
+        let victim = match phase {
+            MovePhase::Copying => NodeId(5),
+            MovePhase::Switching => NodeId(2),
+            MovePhase::Addresses => NodeId(4),
+        };
+        world.crash(victim, Loss::Unsynced).unwrap();
+        world.start(victim).unwrap();
+        assert!(
+            world
+                .run_until(LIMIT, |world| starts(world, victim).is_some())
+                .unwrap()
+        );
+        start_keepers(&world);
+        hubs.follow(&world);
+    }
+    assert_arrives(&mut world, NEW);
+    assert_all_promises_hold(&mut world, &mut hubs);
+}
+
+#[test]
+fn an_aborted_move_leaves_nothing_at_the_new_nodes() {
+    let _in_place = InPlace::enter();
+    let (mut world, mut hubs) = at_home("abort");
+    begin_move(&world, NEW);
+    assert!(
+        world
+            .run_until(LIMIT, |world| meta(world, 1).moving.is_some())
+            .unwrap()
+    );
+    // Without this node the copy cannot end.
+    world.crash(NodeId(6), Loss::Nothing).unwrap();
+    let has_data = |world: &mut World| {
+        world.nodes[&NodeId(4)]
+            .replicas(FIRST_UNIT)
+            .iter()
+            .any(|replica| replica.reader().position().is_some())
+    };
+    assert!(world.run_until(LIMIT, has_data).unwrap());
+    command(&mut world, 1, |cluster| async move {
+        cluster.abort_move(FIRST_UNIT).await
+    })
+    .unwrap();
+    world.start(NodeId(6)).unwrap();
+    assert_arrives(&mut world, OLD);
+    assert_all_promises_hold(&mut world, &mut hubs);
+}
+
+/// Three nodes whose probes find nobody. The holder's clock is 5 % slow, and the others' are 5 % fast.
+fn with_slow_holder(name: &str) -> (World, NodeId) {
+    let conditions = Conditions {
+        deaf_probes: true,
+        ..Conditions::usual()
+    };
+    let world = unstarted((1..=NODES).collect(), conditions, 1, name);
+    for node in world.nodes.values() {
+        node.clock().set_drift(if node.id() == NodeId(1) {
+            -50_000
+        } else {
+            50_000
+        });
+    }
+    let mut world = started(world);
+    start_keepers(&world);
+    pass(&mut world, 1_000);
+    command(&mut world, 2, |cluster| async move {
+        cluster.add_address(FIRST_UNIT, ADDRESS).await
+    })
+    .unwrap();
+    pass(&mut world, 1_000);
+    assert_eq!(world.lan.owners(), [NodeId(1)]);
+    (world, NodeId(1))
+}
+
+fn assert_another_node_takes_over(world: &mut World, former: NodeId) {
+    let is_replaced =
+        |world: &mut World| matches!(world.lan.owners()[..], [only] if only != former);
+    assert!(world.run_until(LIMIT, is_replaced).unwrap());
+    assert_eq!(world.lan.breach(), None);
+}
+
+#[test]
+fn a_holder_that_is_cut_off_lets_go_within_its_right_whatever_its_clock() {
+    let _in_place = InPlace::enter();
+    let (mut world, holder) = with_slow_holder("cut");
+    for other in [2, 3].map(NodeId) {
+        world.network.block(holder, other, true);
+        world.network.block(other, holder, true);
+    }
+    assert_another_node_takes_over(&mut world, holder);
+    assert!(
+        world.lan.longest_overlap() > 0,
+        "the story needs two owners"
+    );
+}
+
+#[test]
+fn a_virtual_machine_that_wakes_up_lets_go_of_an_address_that_has_moved() {
+    let _in_place = InPlace::enter();
+    let (mut world, holder) = with_slow_holder("wake");
+    world
+        .nodes
+        .get_mut(&holder)
+        .unwrap()
+        .hold(Some(Standstill::VirtualMachine));
+    pass(&mut world, 10_000);
+    world.nodes.get_mut(&holder).unwrap().hold(None);
+    pass(&mut world, 1);
+    assert_eq!(
+        world.lan.owners().len(),
+        2,
+        "its clocks have stood still, too"
+    );
+    assert_another_node_takes_over(&mut world, holder);
+    println!("two owners for {} ms", world.lan.longest_overlap());
+}
+
+#[test]
+fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
+    let _in_place = InPlace::enter();
+    let (mut world, _workload) = inhabited(1, "unopened");
+    let (node, tables) = (NodeId(1), roost_partition::tables());
+    let table = TableId(
+        tables
+            .iter()
+            .position(|table| table.name == "partition")
+            .unwrap(),
+    );
+    let state = world.nodes[&node].storage().unwrap().state().clone();
+    let mut damage = Batch::default();
+    for row in state.scan(table, &[], &[0xff]) {
+        damage.put(table, &row.unwrap().0, b"\xff");
+    }
+    state.write(damage).unwrap();
+    state.flush().unwrap();
+    drop(state);
+    world.crash(node, Loss::Nothing).unwrap();
+    world.start(node).unwrap();
+    let gives_up = |world: &mut World| {
+        world.nodes[&node]
+            .has_given_up()
+            .is_some_and(|why| why.contains("cannot open"))
+    };
+    assert!(world.run_until(LIMIT, gives_up).unwrap());
+    let kept = invariant::leftovers(&world.nodes[&node], FIRST_UNIT);
+    assert!(
+        kept.iter().any(|kept| kept == "rows in table identity"),
+        "{kept:?}"
+    );
+}

@@ -1,0 +1,34 @@
+//! A hub's address fails over, and the hub moves with it to three other nodes: nothing acknowledged is lost, idle
+//! devices are told, and no device reconnects more than once.
+
+use std::path::Path;
+
+use roost_chaos::nemesis::moves::{self, Plan, Step};
+use roost_chaos::publish;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hub_keeps_its_address_through_failures_and_a_move() {
+    let plan = Plan {
+        steps: vec![
+            Step::Refusals,
+            Step::Kill,
+            Step::Cable,
+            Step::Abort,
+            Step::Move,
+        ],
+        registered: 100,
+        publishers: 50,
+        rate: 10,
+        event_bytes: 30_000_000,
+        move_rate: "20MB".to_owned(),
+        // `make chaos` holds them.
+        holds_goals: false,
+        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("moves"),
+        tag: 25,
+    };
+    let Some(report) = Box::pin(moves::run(&plan)).await.unwrap() else {
+        return publish(&"SKIPPED: this machine permits no network namespaces");
+    };
+    publish(&report);
+    assert_eq!(report.broken_promises(), [""; 0]);
+}

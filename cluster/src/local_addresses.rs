@@ -1,0 +1,124 @@
+//! One node's part in the addresses of hubs.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::keeper::{AddressKeeper, ClientConnection};
+
+/// What a node says of an address.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum AddressState {
+    /// It is not the holder, and could be.
+    Able,
+    /// It cannot hold the address, for this reason.
+    Unable(String),
+    /// It is the holder, and waits for its right or for the former holder to let go.
+    Taking,
+    /// It has the address.
+    Held,
+    /// It is the holder, and leaves the address to the stranger with this hardware address.
+    Occupied(String),
+    /// It has the address, and a stranger with this hardware address has come to answer for it, too.
+    Contested(String),
+}
+
+/// The addresses that name this node, and what it knows of the others.
+#[derive(Debug, Default)]
+pub(crate) struct LocalAddresses {
+    /// Set once the node's listeners are up.
+    pub(crate) keeper: OnceLock<Arc<dyn AddressKeeper>>,
+    pub(crate) is_stopping: AtomicBool,
+    pub(crate) tenures: Mutex<BTreeMap<IpAddr, Arc<Tenure>>>,
+    /// The connections to each address, as its holder listed them last.
+    pub(crate) connections: Mutex<BTreeMap<IpAddr, Vec<ClientConnection>>>,
+}
+
+/// One epoch of one address at its holder.
+#[derive(Debug)]
+pub(crate) struct Tenure {
+    pub(crate) epoch: u64,
+    /// The uptime at which the right ends that the voters gave last.
+    pub(crate) right: watch::Sender<Duration>,
+    pub(crate) state: Mutex<AddressState>,
+    pub(crate) stop: CancellationToken,
+    /// Once it has ended: whether the address had to be taken off the interface for that.
+    pub(crate) released: watch::Sender<Option<bool>>,
+}
+
+// === impl AddressState ===
+
+impl AddressState {
+    pub(crate) fn is_held(&self) -> bool {
+        matches!(self, AddressState::Held | AddressState::Contested(_))
+    }
+
+    pub(crate) fn has_stranger(&self) -> bool {
+        matches!(self, AddressState::Occupied(_) | AddressState::Contested(_))
+    }
+}
+
+impl fmt::Display for AddressState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AddressState::Able | AddressState::Taking => f.write_str("being taken"),
+            AddressState::Unable(reason) => f.write_str(reason),
+            AddressState::Held => f.write_str("held"),
+            AddressState::Occupied(stranger) => write!(f, "not taken: {stranger} answers for it"),
+            AddressState::Contested(stranger) => {
+                write!(f, "held, but {stranger} answers for it, too")
+            }
+        }
+    }
+}
+
+// === impl LocalAddresses ===
+
+impl LocalAddresses {
+    pub(crate) fn tenure(&self, ip: IpAddr) -> Option<Arc<Tenure>> {
+        self.tenures.lock().get(&ip).cloned()
+    }
+
+    /// None unless this node is the holder.
+    pub(crate) fn state(&self, ip: IpAddr) -> Option<AddressState> {
+        let tenure = self
+            .tenure(ip)
+            .filter(|tenure| !tenure.stop.is_cancelled())?;
+        Some(tenure.state.lock().clone())
+    }
+}
+
+// === impl Tenure ===
+
+impl Tenure {
+    pub(crate) fn new(epoch: u64) -> Tenure {
+        Tenure {
+            epoch,
+            right: watch::Sender::new(Duration::ZERO),
+            state: Mutex::new(AddressState::Taking),
+            stop: CancellationToken::new(),
+            released: watch::Sender::new(None),
+        }
+    }
+
+    /// Ends it. True if this node had the address until then, and no longer answers for it.
+    pub(crate) async fn end(&self) -> bool {
+        self.stop.cancel();
+        self.ended().await
+    }
+
+    /// The same, when somebody else has ended it.
+    pub(crate) async fn ended(&self) -> bool {
+        let mut released = self.released.subscribe();
+        let released = released.wait_for(Option::is_some).await;
+        released.is_ok_and(|released| *released == Some(true))
+    }
+}

@@ -1,0 +1,188 @@
+//! The rules for the addresses of hubs: each belongs to one hub, and names one holder at a time.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+
+use roost_model::limits::MAX_ALIASES;
+use roost_model::{HubConfiguration, HubName, NodeId, UnitId};
+
+use super::MetaState;
+use crate::meta::command::AddressCommand;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::records::AddressRecord;
+
+/// Each one is renewed twice a second.
+const MAX_ADDRESSES: usize = 256;
+
+impl MetaState {
+    /// The addresses of one hub.
+    pub(crate) fn addresses_of(
+        &self,
+        unit: UnitId,
+    ) -> impl Iterator<Item = (IpAddr, AddressRecord)> {
+        let all = self.addresses.iter().map(|(ip, record)| (*ip, *record));
+        all.filter(move |(_, record)| record.unit == unit)
+    }
+
+    /// The addresses that name this node as their holder, each with its epoch.
+    pub(crate) fn addresses_at(&self, node: NodeId) -> impl Iterator<Item = (IpAddr, u64)> {
+        let named = self
+            .addresses
+            .iter()
+            .filter(move |(_, record)| record.holder == node);
+        named.map(|(ip, record)| (*ip, record.epoch))
+    }
+
+    /// The best holder for an address among the nodes that are able to: one of its hub's nodes, with the fewest other
+    /// addresses of that hub, then of all hubs. Among equals the address stays where it is.
+    pub(crate) fn best_holder(
+        &self,
+        ip: IpAddr,
+        unit: UnitId,
+        able: &BTreeSet<NodeId>,
+    ) -> Option<NodeId> {
+        let home = self.nodes_of(unit);
+        let present = self.addresses.get(&ip).map(|record| record.holder);
+        able.iter().copied().min_by_key(|node| {
+            let others = self.addresses.iter();
+            let others = others.filter(|(other, record)| **other != ip && record.holder == *node);
+            let of_hub = others.clone().filter(|(_, record)| record.unit == unit);
+            (
+                !home.contains(node),
+                of_hub.count(),
+                others.count(),
+                Some(*node) != present,
+            )
+        })
+    }
+
+    pub(super) fn change_address(
+        &mut self,
+        ip: IpAddr,
+        change: AddressCommand,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        let present = self.addresses.get(&ip).copied();
+        match change {
+            AddressCommand::Add { unit, holder } => {
+                self.check_new_address(ip, unit)?;
+                self.check_is_node(holder)?;
+                self.set_alias(unit, ip, true)?;
+                self.name_holder(ip, unit, holder);
+            }
+            AddressCommand::Remove { unit } => {
+                if present.is_none_or(|record| record.unit != unit) {
+                    return Err(MetaRejection::UnknownAddress(ip));
+                }
+                self.set_alias(unit, ip, false)?;
+                self.addresses.remove(&ip);
+            }
+            AddressCommand::Move { epoch, to } => {
+                let record = present.ok_or(MetaRejection::UnknownAddress(ip))?;
+                if record.epoch != epoch {
+                    return Err(MetaRejection::AddressHasMoved(ip));
+                }
+                self.check_is_node(to)?;
+                self.name_holder(ip, record.unit, to);
+            }
+        }
+        Ok(self.next_revision())
+    }
+
+    /// Refuses an address that the hub cannot get, whichever node would hold it.
+    pub(crate) fn check_new_address(&self, ip: IpAddr, unit: UnitId) -> Result<(), MetaRejection> {
+        self.hub_name(unit).ok_or(MetaRejection::UnknownUnit)?;
+        if !is_usable(ip) {
+            return Err(MetaRejection::InvalidAddress(ip));
+        }
+        if let Some(name) = self
+            .addresses
+            .get(&ip)
+            .and_then(|record| self.hub_name(record.unit))
+        {
+            return Err(MetaRejection::AddressTaken(ip, name.to_string()));
+        }
+        let is_at = |address: &str| address.parse().is_ok_and(|at: SocketAddr| at.ip() == ip);
+        if let Some((node, _)) = self.nodes.iter().find(|(_, node)| is_at(&node.address)) {
+            return Err(MetaRejection::AddressOfNode(ip, *node));
+        }
+        if self
+            .hub_named(&ip.to_string())
+            .is_some_and(|hub| hub != unit)
+        {
+            return Err(MetaRejection::NameTaken(ip.to_string()));
+        }
+        match self.addresses.len() {
+            MAX_ADDRESSES.. => Err(MetaRejection::TooManyAddresses(MAX_ADDRESSES)),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_addresses_stay_aliases(
+        &self,
+        unit: UnitId,
+        configuration: &HubConfiguration,
+    ) -> Result<(), MetaRejection> {
+        let is_lost = |alias: HubName| configuration.hosts().all(|host| *host != alias);
+        match self
+            .addresses_of(unit)
+            .find(|(ip, _)| alias(*ip).is_some_and(is_lost))
+        {
+            Some((ip, _)) => Err(MetaRejection::AddressIsAlias(ip)),
+            None => Ok(()),
+        }
+    }
+
+    fn check_is_node(&self, node: NodeId) -> Result<(), MetaRejection> {
+        self.nodes
+            .get(&node)
+            .map(drop)
+            .ok_or(MetaRejection::UnknownNode(node))
+    }
+
+    fn name_holder(&mut self, ip: IpAddr, unit: UnitId, holder: NodeId) {
+        let epoch = self.revision + 1;
+        self.addresses.insert(
+            ip,
+            AddressRecord {
+                unit,
+                holder,
+                epoch,
+            },
+        );
+    }
+
+    fn set_alias(
+        &mut self,
+        unit: UnitId,
+        ip: IpAddr,
+        is_wanted: bool,
+    ) -> Result<(), MetaRejection> {
+        let Some(alias) = alias(ip) else {
+            return Ok(());
+        };
+        let settings = self.settings(unit)?;
+        let mut configuration = settings.configuration.clone();
+        if !is_wanted {
+            configuration.aliases.retain(|other| *other != alias);
+        } else if configuration.hosts().all(|host| *host != alias) {
+            if configuration.aliases.len() >= MAX_ALIASES {
+                return Err(MetaRejection::TooManyAliases);
+            }
+            configuration.aliases.push(alias);
+        }
+        settings.configure(configuration, settings.etag).map(drop)
+    }
+}
+
+/// None for IPv6: connection strings cannot name such an address.
+fn alias(ip: IpAddr) -> Option<HubName> {
+    HubName::parse(&ip.to_string()).ok()
+}
+
+fn is_usable(ip: IpAddr) -> bool {
+    let is_special = match ip {
+        IpAddr::V4(ip) => ip.is_broadcast() || ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local() || ip.to_ipv4_mapped().is_some(),
+    };
+    !(is_special || ip.is_unspecified() || ip.is_loopback() || ip.is_multicast())
+}

@@ -1,0 +1,179 @@
+//! The rules for where hubs live, and for moving one: copy, switch, addresses, drop.
+
+use std::collections::BTreeSet;
+
+use roost_model::{NodeId, PartitionId, UnitId};
+
+use super::MetaState;
+use crate::meta::command::PlacementCommand;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::records::{Move, MovePhase};
+use crate::placement::Load;
+
+impl MetaState {
+    /// The move of this hub, if one is under way.
+    pub fn move_of(&self, unit: UnitId) -> Option<&Move> {
+        self.moving.as_ref().filter(|moving| moving.unit == unit)
+    }
+
+    /// The nodes that get a partition's log: its replicas, then those that a move copies it to or from.
+    pub(crate) fn members(&self, unit: UnitId, partition: PartitionId) -> Vec<NodeId> {
+        let replicas = self.replicas(unit, partition);
+        let learners = self
+            .move_of(unit)
+            .and_then(|moving| moving.learners.get(usize::from(partition.get())));
+        let learners = learners.into_iter().flatten();
+        let further = learners.filter(|node| !replicas.contains(node));
+        replicas.iter().chain(further).copied().collect()
+    }
+
+    /// The nodes on which a hub lives: those of its home, and any that stand in for removed ones.
+    pub(crate) fn nodes_of(&self, unit: UnitId) -> BTreeSet<NodeId> {
+        let placed = self.units.get(&unit).map(|unit| &unit.placement);
+        let placed: BTreeSet<_> = placed.into_iter().flatten().flatten().collect();
+        let home = self.homes.get(&unit);
+        let lives_on =
+            |node: &&NodeId| home.is_none_or(|home| home.contains(node)) || placed.contains(node);
+        self.nodes.keys().filter(lives_on).copied().collect()
+    }
+
+    pub(super) fn change_placement(
+        &mut self,
+        change: PlacementCommand,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        match change {
+            PlacementCommand::Weigh(usage) => self.usage = usage,
+            PlacementCommand::CreateUnitOn(unit, home) => return self.create_unit(*unit, home),
+            PlacementCommand::BeginMove { unit, to, rate } => self.begin_move(unit, to, rate)?,
+            PlacementCommand::EndPhase { id, phase } => self.end_phase(id, phase)?,
+            PlacementCommand::AbortMove(unit) => {
+                match self.move_of(unit).ok_or(MetaRejection::NotMoving)?.phase {
+                    MovePhase::Copying => self.moving = None,
+                    _ => return Err(MetaRejection::MoveHasSwitched),
+                }
+            }
+        }
+        Ok(self.next_revision())
+    }
+
+    fn begin_move(
+        &mut self,
+        unit: UnitId,
+        to: BTreeSet<NodeId>,
+        rate: u64,
+    ) -> Result<(), MetaRejection> {
+        let record = self.units.get(&unit).ok_or(MetaRejection::UnknownUnit)?;
+        if let Some(name) = self
+            .moving
+            .as_ref()
+            .and_then(|other| self.hub_name(other.unit))
+        {
+            return Err(MetaRejection::AnotherMove(name.to_string()));
+        }
+        self.check_home(&to, record.replication)?;
+        let is_there = match to.is_empty() {
+            true => !self.homes.contains_key(&unit),
+            false => to == self.nodes_of(unit),
+        };
+        if is_there {
+            return Err(MetaRejection::AlreadyThere);
+        }
+        let (others, weight) = (self.load_without(Some(unit)), self.usage.weight(unit));
+        self.moving = Some(Move {
+            id: self.revision + 1,
+            unit,
+            learners: others.plan(&record.placement, &to, record.replication, weight),
+            to,
+            rate,
+            phase: MovePhase::Copying,
+        });
+        Ok(())
+    }
+
+    fn end_phase(&mut self, id: u64, phase: MovePhase) -> Result<(), MetaRejection> {
+        let current = self
+            .moving
+            .take_if(|moving| (moving.id, moving.phase) == (id, phase));
+        let mut moving = current.ok_or(MetaRejection::NotMoving)?;
+        moving.phase = match phase {
+            MovePhase::Copying => {
+                if let Some(record) = self.units.get_mut(&moving.unit) {
+                    std::mem::swap(&mut record.placement, &mut moving.learners);
+                }
+                self.set_home(moving.unit, moving.to.clone());
+                MovePhase::Switching
+            }
+            MovePhase::Switching => MovePhase::Addresses,
+            MovePhase::Addresses => return Ok(()),
+        };
+        self.moving = Some(moving);
+        Ok(())
+    }
+
+    pub(super) fn check_home(
+        &self,
+        home: &BTreeSet<NodeId>,
+        copies: u8,
+    ) -> Result<(), MetaRejection> {
+        if let Some(unknown) = home.iter().find(|node| !self.nodes.contains_key(node)) {
+            return Err(MetaRejection::UnknownNode(*unknown));
+        }
+        match home.len() {
+            nodes @ 1.. if nodes < copies.into() => {
+                Err(MetaRejection::TooFewNodes { copies, nodes })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn set_home(&mut self, unit: UnitId, home: BTreeSet<NodeId>) {
+        match home.is_empty() {
+            true => self.homes.remove(&unit),
+            false => self.homes.insert(unit, home),
+        };
+    }
+
+    /// What the hubs weigh on each node, but for one of them.
+    pub(super) fn load_without(&self, unit: Option<UnitId>) -> Load {
+        let mut load = self.no_load();
+        for (id, other) in self.units.iter().filter(|(id, _)| Some(**id) != unit) {
+            load.add(&other.placement, self.usage.weight(*id));
+        }
+        load
+    }
+
+    fn no_load(&self) -> Load {
+        Load::new(self.nodes.keys().copied(), self.usage.full.clone())
+    }
+
+    /// Fits every placement to the nodes there are. Confined hubs have less choice and come first; each hub is planned
+    /// beside those before it.
+    pub(crate) fn place(&mut self) {
+        let (mut load, anywhere) = (self.no_load(), BTreeSet::new());
+        let mut units = Vec::from_iter(&mut self.units);
+        units.sort_by_key(|(id, _)| !self.homes.contains_key(id));
+        for (id, unit) in units {
+            let (home, weight) = (
+                self.homes.get(id).unwrap_or(&anywhere),
+                self.usage.weight(*id),
+            );
+            unit.placement = load.plan(&unit.placement, home, unit.replication, weight);
+            match self.moving.as_mut().filter(|moving| moving.unit == *id) {
+                Some(moving) if moving.phase == MovePhase::Copying => {
+                    moving.learners =
+                        load.plan(&moving.learners, &moving.to, unit.replication, weight);
+                    // What the proposer of a switch has seen may have been about other learners.
+                    self.revision += 1;
+                    moving.id = self.revision;
+                }
+                Some(moving) => {
+                    for learners in &mut moving.learners {
+                        learners.retain(|node| self.nodes.contains_key(node));
+                    }
+                }
+                None => {}
+            }
+            load.add(&unit.placement, weight);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+use roost_model::codec;
+
+use super::*;
+use crate::meta::samples::{nodes, with_spare_nodes};
+use crate::meta::{AddressCommand, PlacementCommand, VERSION};
+
+const HUB: UnitId = UnitId(1);
+
+fn ip(text: &str) -> IpAddr {
+    text.parse().unwrap()
+}
+
+fn add(unit: UnitId, address: &str, holder: u64) -> MetaCommand {
+    let holder = NodeId(holder);
+    MetaCommand::Address(ip(address), AddressCommand::Add { unit, holder })
+}
+
+#[test]
+fn an_ipv4_address_is_an_alias_for_as_long_as_the_hub_has_it() {
+    let mut state = with_spare_nodes();
+    let configuration = Box::new(state.units[&HUB].settings.configuration.clone());
+    state.try_apply(add(HUB, "10.0.0.61", 1)).unwrap();
+    assert_eq!(state.hub_named("10.0.0.61:8883"), Some(HUB));
+    let (unit, read) = (HUB, state.units[&HUB].settings.etag);
+    let dropped = state.try_apply(MetaCommand::Configure {
+        unit,
+        configuration,
+        read,
+    });
+    assert_eq!(dropped, Err(MetaRejection::AddressIsAlias(ip("10.0.0.61"))));
+    let remove = |unit| MetaCommand::Address(ip("10.0.0.61"), AddressCommand::Remove { unit });
+    assert_eq!(
+        state.try_apply(remove(UnitId(0))),
+        Err(MetaRejection::UnknownAddress(ip("10.0.0.61")))
+    );
+    state.try_apply(remove(HUB)).unwrap();
+    assert_eq!(state.hub_named("10.0.0.61"), None);
+}
+
+#[test]
+fn an_address_that_cannot_be_is_refused_and_changes_nothing() {
+    let mut state = with_spare_nodes();
+    state.try_apply(add(UnitId(0), "fd00::61", 1)).unwrap();
+    let before = state.clone();
+    let invalid = [
+        "0.0.0.0",
+        "127.0.0.9",
+        "169.254.0.1",
+        "224.0.0.1",
+        "fe80::1",
+        "::ffff:10.0.0.61",
+    ];
+    let invalid = invalid.map(|address| (address, MetaRejection::InvalidAddress(ip(address))));
+    let taken = [
+        (
+            "fd00::61",
+            MetaRejection::AddressTaken(ip("fd00::61"), "hub0.local".into()),
+        ),
+        (
+            "10.0.0.4",
+            MetaRejection::AddressOfNode(ip("10.0.0.4"), NodeId(4)),
+        ),
+    ];
+    for (address, rejection) in invalid.into_iter().chain(taken) {
+        assert_eq!(
+            (state.try_apply(add(HUB, address, 1)), &state),
+            (Err(rejection), &before)
+        );
+    }
+}
+
+#[test]
+fn of_two_moves_from_one_epoch_one_counts() {
+    let mut state = with_spare_nodes();
+    state.try_apply(add(HUB, "10.0.0.61", 1)).unwrap();
+    let (address, epoch) = state.addresses_at(NodeId(1)).next().unwrap();
+    let to = |to| {
+        MetaCommand::Address(
+            address,
+            AddressCommand::Move {
+                epoch,
+                to: NodeId(to),
+            },
+        )
+    };
+    state.try_apply(to(2)).unwrap();
+    assert_eq!(
+        state.try_apply(to(3)),
+        Err(MetaRejection::AddressHasMoved(address))
+    );
+    assert_eq!(
+        Vec::from_iter(state.addresses_at(NodeId(2))),
+        [(address, epoch + 1)]
+    );
+}
+
+#[test]
+fn the_best_holder_is_at_home_and_has_the_fewest_and_a_tie_moves_nothing() {
+    let mut state = with_spare_nodes();
+    for (unit, address, holder) in [
+        (HUB, "10.0.0.61", 1),
+        (UnitId(0), "10.0.0.62", 2),
+        (HUB, "10.0.0.63", 3),
+    ] {
+        state.try_apply(add(unit, address, holder)).unwrap();
+    }
+    let best = |address, able| {
+        state
+            .best_holder(ip(address), HUB, &nodes(able))
+            .unwrap()
+            .get()
+    };
+    assert_eq!(best("10.0.0.64", &[1, 2, 3, 4]), 2);
+    assert_eq!(best("10.0.0.64", &[4, 5]), 4);
+    assert_eq!(best("10.0.0.63", &[1, 2, 3]), 3);
+}
+
+#[test]
+fn homes_moves_and_addresses_are_stored() {
+    let mut state = with_spare_nodes();
+    state.try_apply(add(HUB, "fd00::61", 1)).unwrap();
+    let (unit, to, rate) = (HUB, nodes(&[4, 5, 6]), 7);
+    state
+        .try_apply(MetaCommand::Placement(PlacementCommand::BeginMove {
+            unit,
+            to,
+            rate,
+        }))
+        .unwrap();
+    let read: MetaState =
+        codec::decode_versioned(VERSION, &codec::encode(VERSION, &state)).unwrap();
+    assert_eq!(read, state);
+}

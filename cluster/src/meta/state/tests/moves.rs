@@ -1,0 +1,120 @@
+use super::*;
+use crate::meta::samples::{nodes, with_spare_nodes};
+use crate::meta::{MovePhase, PlacementCommand};
+
+const HUB: UnitId = UnitId(1);
+
+fn begin(unit: UnitId, to: &[u64]) -> MetaCommand {
+    let (to, rate) = (nodes(to), 1);
+    MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate })
+}
+
+fn end_phase(state: &MetaState) -> MetaCommand {
+    let Move { id, phase, .. } = state.moving.clone().unwrap();
+    MetaCommand::Placement(PlacementCommand::EndPhase { id, phase })
+}
+
+fn abort() -> MetaCommand {
+    MetaCommand::Placement(PlacementCommand::AbortMove(HUB))
+}
+
+/// The voters of the hub's first partition, and all that get its log.
+fn first_partition(state: &MetaState) -> [BTreeSet<NodeId>; 2] {
+    let voters = state.replicas(HUB, PartitionId(0)).to_vec();
+    [voters, state.members(HUB, PartitionId(0))].map(BTreeSet::from_iter)
+}
+
+#[test]
+fn a_move_copies_before_it_switches_and_drops_last() {
+    let mut state = with_spare_nodes();
+    let (old, new, all) = (
+        nodes(&[1, 2, 3]),
+        nodes(&[4, 5, 6]),
+        nodes(&[1, 2, 3, 4, 5, 6]),
+    );
+    let neighbour = state.units[&UnitId(0)].clone();
+    state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
+    assert_eq!(first_partition(&state), [old, all.clone()]);
+    for phase in [MovePhase::Switching, MovePhase::Addresses] {
+        state.try_apply(end_phase(&state)).unwrap();
+        assert_eq!(state.move_of(HUB).unwrap().phase, phase);
+        assert_eq!(first_partition(&state), [new.clone(), all.clone()]);
+        assert_eq!(
+            state.try_apply(abort()),
+            Err(MetaRejection::MoveHasSwitched)
+        );
+    }
+    state.try_apply(end_phase(&state)).unwrap();
+    assert_eq!(
+        (first_partition(&state), &state.moving),
+        ([new.clone(), new], &None)
+    );
+    assert_eq!(state.units[&UnitId(0)], neighbour);
+}
+
+#[test]
+fn an_aborted_move_leaves_all_as_it_was_and_its_commands_miss_the_next() {
+    let mut state = with_spare_nodes();
+    let before = state.clone();
+    state.try_apply(begin(HUB, &[3, 4, 5])).unwrap();
+    let late = end_phase(&state);
+    state.try_apply(abort()).unwrap();
+    assert_eq!(
+        (&state.units, &state.homes, &state.moving),
+        (&before.units, &before.homes, &None)
+    );
+    state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
+    assert_eq!(state.try_apply(late), Err(MetaRejection::NotMoving));
+    assert_eq!(state.move_of(HUB).unwrap().phase, MovePhase::Copying);
+}
+
+#[test]
+fn a_move_that_cannot_be_is_refused_and_changes_nothing() {
+    let mut state = with_spare_nodes();
+    let before = state.clone();
+    for (command, rejection) in [
+        (begin(HUB, &[1, 2, 3]), MetaRejection::AlreadyThere),
+        (
+            begin(HUB, &[4, 5]),
+            MetaRejection::TooFewNodes {
+                copies: 3,
+                nodes: 2,
+            },
+        ),
+        (
+            begin(HUB, &[4, 5, 9]),
+            MetaRejection::UnknownNode(NodeId(9)),
+        ),
+        (begin(UnitId(7), &[4, 5, 6]), MetaRejection::UnknownUnit),
+        (abort(), MetaRejection::NotMoving),
+    ] {
+        assert_eq!(
+            (state.try_apply(command), &state),
+            (Err(rejection), &before)
+        );
+    }
+    state.try_apply(begin(HUB, &[])).unwrap();
+    let second = state.try_apply(begin(UnitId(0), &[4, 5, 6]));
+    assert_eq!(second, Err(MetaRejection::AnotherMove("hub1.local".into())));
+}
+
+#[test]
+fn a_new_node_that_is_removed_during_the_copy_gets_a_stand_in() {
+    let mut state = with_spare_nodes();
+    state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
+    let (node, after, early) = (NodeId(6), 0, end_phase(&state));
+    state
+        .try_apply(MetaCommand::Remove { node, after })
+        .unwrap();
+    assert_eq!(state.try_apply(early), Err(MetaRejection::NotMoving));
+    state.try_apply(end_phase(&state)).unwrap();
+    assert_eq!(state.nodes_of(HUB), nodes(&[1, 4, 5]));
+}
+
+#[test]
+fn a_deleted_hub_moves_no_more() {
+    let mut state = with_spare_nodes();
+    state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
+    state.try_apply(MetaCommand::DeleteUnit(HUB)).unwrap();
+    assert_eq!((state.moving, state.homes.get(&HUB)), (None, None));
+}

@@ -1,0 +1,48 @@
+//! Holds the streams that copy a hub to this node to one rate. Their senders wait for credit meanwhile.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until};
+
+/// Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Throttle {
+    /// When all bytes that have come are paid for.
+    due: Arc<Mutex<Option<Instant>>>,
+}
+
+impl Throttle {
+    /// Waits until bytes that began to come at `since` fit the rate, in bytes a second. Time in which nothing came is
+    /// not made up for with a burst.
+    pub(super) async fn admit(&self, bytes: usize, rate: u64, since: Instant) {
+        let due = {
+            let mut due = self.due.lock();
+            let from = due.map_or(since, |due| due.max(since));
+            *due.insert(from + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64))
+        };
+        sleep_until(due).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn streams_share_the_rate_and_a_rest_earns_no_burst() {
+        let throttle = Throttle::default();
+        let stream = async || {
+            for _ in 0..5 {
+                throttle.admit(100, 1000, Instant::now()).await;
+            }
+        };
+        for _ in 0..2 {
+            let begun = Instant::now();
+            tokio::join!(stream(), stream());
+            assert_eq!(begun.elapsed(), Duration::from_secs(1));
+            tokio::time::advance(Duration::from_secs(60)).await;
+        }
+    }
+}

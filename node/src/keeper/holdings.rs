@@ -1,0 +1,209 @@
+//! The addresses that this machine has, and those that it is letting go.
+//!
+//! An address that leaves goes to `lo` first. There it answers no ARP, but clients that still send to this machine are
+//! served or refused at once, and its connections can be reset. Without the address their packets would vanish.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use roost_cluster::{ADDRESS_RIGHT, Clock as _, SystemClock};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::link::{Link, is_on_machine};
+use super::neighbours::Neighbours;
+use super::netlink::{LOOPBACK, Netlink};
+use super::sockets;
+
+/// The kernel removes an address up to this much after its lifetime, which is in whole seconds.
+const KERNEL_LATE: Duration = Duration::from_millis(300);
+/// Pauses between the first announcements. Linux ignores some within a second of a change, and a former holder that was
+/// not heard may have answered until its right ended.
+const FIRST_PAUSES: [Duration; 3] = [
+    Duration::from_millis(1100),
+    Duration::from_millis(1100),
+    Duration::from_millis(2200),
+];
+/// Switches forget after five minutes, while routers remember for twenty.
+const REPEAT: Duration = Duration::from_secs(60);
+/// Connections stay until the next holder has announced itself and answers that were under way have left...
+const BEFORE_RESETS: Duration = Duration::from_millis(500);
+/// ...and the address stays on `lo` this long after the last reset.
+const AFTER_RESETS: Duration = Duration::from_secs(1);
+/// The longest pause between two resets.
+const PACE: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+pub(super) struct Holdings {
+    netlink: Netlink,
+    neighbours: Arc<Neighbours>,
+    drain: Duration,
+    held: BTreeMap<IpAddr, Held>,
+    draining: BTreeMap<IpAddr, AbortOnDropHandle<()>>,
+}
+
+#[derive(Debug)]
+struct Held {
+    interface: u32,
+    /// The machine's uptime at which it must be gone.
+    until: Duration,
+    _announcer: AbortOnDropHandle<()>,
+}
+
+impl Holdings {
+    /// Fails without the rights over the network.
+    pub(super) async fn open(drain: Duration) -> anyhow::Result<Self> {
+        Ok(Self {
+            neighbours: Arc::new(Neighbours::open()?),
+            netlink: Netlink::open().await?,
+            drain,
+            held: BTreeMap::new(),
+            draining: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn neighbours(&self) -> Arc<Neighbours> {
+        Arc::clone(&self.neighbours)
+    }
+
+    pub(super) fn is_held(&self, ip: IpAddr) -> bool {
+        self.held.contains_key(&ip)
+    }
+
+    /// The interface for an address, made ready for it.
+    pub(super) fn check(&self, ip: IpAddr) -> anyhow::Result<Link> {
+        let is_draining = self
+            .draining
+            .get(&ip)
+            .is_some_and(|task| !task.is_finished());
+        // One that a killed keeper has left ends by itself.
+        ensure!(
+            self.is_held(ip) || is_draining || !is_on_machine(ip)?,
+            "the machine has the address by other means"
+        );
+        let link = Link::for_address(ip)?;
+        link.prepare(ip)?;
+        Ok(link)
+    }
+
+    /// Sets the address anew each time: network managers remove addresses that they do not know.
+    pub(super) async fn hold(&mut self, ip: IpAddr, until: Duration) -> anyhow::Result<()> {
+        let now = SystemClock.uptime();
+        let until = until.min(now + ADDRESS_RIGHT);
+        let lifetime = until.saturating_sub(now + KERNEL_LATE).as_secs();
+        ensure!(lifetime > 0, "the right to it came too late");
+        let link = self.check(ip)?;
+        if self
+            .held
+            .get(&ip)
+            .is_some_and(|held| held.interface != link.index)
+        {
+            self.release(ip, "its network is at another interface now")
+                .await?;
+        }
+        let set = self
+            .netlink
+            .set(link.index, ip, Duration::from_secs(lifetime))
+            .await;
+        set.with_context(|| format!("cannot set it on {}", link.name))?;
+        if let Some(held) = self.held.get_mut(&ip) {
+            held.until = until;
+            return Ok(());
+        }
+        self.neighbours.announce(&link, ip);
+        tracing::info!(address = %ip, interface = link.name, "set and announced");
+        let held = Held {
+            interface: link.index,
+            until,
+            _announcer: AbortOnDropHandle::new(tokio::spawn(announce_again(
+                self.neighbours(),
+                link,
+                ip,
+            ))),
+        };
+        self.held.insert(ip, held);
+        if let Some(draining) = self.draining.remove(&ip) {
+            draining.abort();
+            let _ = draining.await;
+            self.netlink.remove(LOOPBACK, ip).await?;
+        }
+        Ok(())
+    }
+
+    /// False if it was not held.
+    pub(super) async fn release(&mut self, ip: IpAddr, why: &str) -> anyhow::Result<bool> {
+        let Some(held) = self.held.remove(&ip) else {
+            return Ok(false);
+        };
+        let lifetime = BEFORE_RESETS + 2 * self.drain + 2 * AFTER_RESETS;
+        let parked = self.netlink.set(LOOPBACK, ip, lifetime).await;
+        self.netlink.remove(held.interface, ip).await?;
+        tracing::info!(address = %ip, "removed: {why}");
+        let (netlink, longest) = (self.netlink.clone(), self.drain);
+        let draining = tokio::spawn(async move {
+            let drained = async { parked.and(reset_connections(ip, longest).await) };
+            if let Err(error) = drained.await.and(netlink.remove(LOOPBACK, ip).await) {
+                tracing::warn!(address = %ip, %error, "idle clients may not have been told that the address has left");
+            }
+        });
+        self.draining.retain(|_, task| !task.is_finished());
+        self.draining.insert(ip, AbortOnDropHandle::new(draining));
+        Ok(true)
+    }
+
+    /// How long it is until the first right ends.
+    pub(super) fn next_expiry(&self) -> Duration {
+        let first = self.held.values().map(|held| held.until).min();
+        first.map_or(REPEAT, |until| until.saturating_sub(SystemClock.uptime()))
+    }
+
+    pub(super) async fn release_expired(&mut self) {
+        self.release_until(SystemClock.uptime(), "the node has not renewed it")
+            .await;
+    }
+
+    pub(super) async fn release_all(&mut self, why: &str) {
+        self.release_until(Duration::MAX, why).await;
+    }
+
+    async fn release_until(&mut self, uptime: Duration, why: &str) {
+        let due = self.held.iter().filter(|(_, held)| held.until <= uptime);
+        for ip in due.map(|(ip, _)| *ip).collect::<Vec<_>>() {
+            if let Err(error) = self.release(ip, why).await {
+                tracing::warn!(address = %ip, %error, "the address stays until its lifetime ends");
+            }
+        }
+    }
+
+    /// Waits until the connections to all released addresses have ended.
+    pub(super) async fn drained(self) {
+        futures::future::join_all(self.draining.into_values()).await;
+    }
+}
+
+async fn announce_again(neighbours: Arc<Neighbours>, link: Link, ip: IpAddr) {
+    for pause in FIRST_PAUSES.into_iter().chain(std::iter::repeat(REPEAT)) {
+        sleep(pause).await;
+        neighbours.announce(&link, ip);
+    }
+}
+
+/// One after the other, so that the devices do not wait for each other's handshakes. A device that sends something
+/// meanwhile is reset by the next holder, and is there sooner.
+async fn reset_connections(ip: IpAddr, longest: Duration) -> io::Result<()> {
+    sleep(BEFORE_RESETS).await;
+    let list = async || spawn_blocking(move || sockets::list(ip)).await?;
+    let connections = list().await?;
+    let steps = (longest.as_millis() / PACE.as_millis()).max(1) as usize;
+    for step in connections.chunks(connections.len().div_ceil(steps).max(1)) {
+        sockets::reset(step)?;
+        sleep(PACE).await;
+    }
+    sleep(AFTER_RESETS).await;
+    sockets::reset(&list().await?)
+}

@@ -1,0 +1,74 @@
+//! Sets and removes addresses that the kernel takes away by itself.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
+use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, CacheInfo};
+use rtnetlink::{AddressAddRequest, Handle};
+
+/// The index of `lo`, in every network namespace.
+pub(super) const LOOPBACK: u32 = 1;
+
+#[derive(Debug, Clone)]
+pub(super) struct Netlink(Handle);
+
+impl Netlink {
+    /// Fails without the right to change addresses.
+    pub(super) async fn open() -> io::Result<Netlink> {
+        let (connection, handle, _) = rtnetlink::new_connection()?;
+        tokio::spawn(connection);
+        let netlink = Netlink(handle);
+        // The kernel checks the right before it finds that there is no such address.
+        netlink.remove(LOOPBACK, Ipv4Addr::BROADCAST.into()).await?;
+        Ok(netlink)
+    }
+
+    /// Sets an address, or gives it a new lifetime.
+    pub(super) async fn set(
+        &self,
+        interface: u32,
+        ip: IpAddr,
+        lifetime: Duration,
+    ) -> io::Result<()> {
+        let mut request = self.request(interface, ip).replace();
+        // Never preferred, so that the machine's own connections do not come from it.
+        let mut lifetimes = CacheInfo::default();
+        lifetimes.ifa_valid = u32::try_from(lifetime.as_secs()).unwrap_or(u32::MAX);
+        // Duplicate detection takes seconds, and fails for good if the former holder is a moment late.
+        let flags = AddressFlags::Nodad | AddressFlags::Noprefixroute;
+        let attributes = [
+            AddressAttribute::CacheInfo(lifetimes),
+            AddressAttribute::Flags(flags),
+        ];
+        request.message_mut().attributes.extend(attributes);
+        request.execute().await.map_err(to_io)
+    }
+
+    /// An address that is not there, or whose interface is not, counts as removed.
+    pub(super) async fn remove(&self, interface: u32, ip: IpAddr) -> io::Result<()> {
+        let message = self.request(interface, ip).message_mut().clone();
+        let is_gone = |error: &io::Error| {
+            error.kind() == io::ErrorKind::AddrNotAvailable
+                || error.raw_os_error() == Some(nix::libc::ENODEV)
+        };
+        match self.0.address().del(message).execute().await.map_err(to_io) {
+            Err(error) if !is_gone(&error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// The address stands alone. With its network's prefix it would be a secondary one, and go with the machine's own.
+    fn request(&self, interface: u32, ip: IpAddr) -> AddressAddRequest {
+        self.0
+            .address()
+            .add(interface, ip, if ip.is_ipv4() { 32 } else { 128 })
+    }
+}
+
+fn to_io(error: rtnetlink::Error) -> io::Error {
+    match error {
+        rtnetlink::Error::NetlinkError(message) => message.to_io(),
+        error => io::Error::other(error),
+    }
+}

@@ -1,0 +1,39 @@
+//! What the node asks of the keeper. Each order has a connection of its own, and ends with the sender's half of it.
+
+use std::io;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_cluster::ClientConnection;
+use roost_model::codec;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+
+/// Node and keeper are restarted one after the other, so a later release must go on reading this version.
+const VERSION: u8 = 1;
+const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
+
+/// The methods of [`roost_cluster::AddressKeeper`]. It travels behind its address, and is answered with their result.
+#[derive(Debug, Encode, Decode)]
+pub(super) enum Order {
+    Check,
+    Probe,
+    Hold { until: Duration },
+    Release,
+    Connections,
+    Tickle(Vec<ClientConnection>),
+}
+
+pub(super) type Addressed = (IpAddr, Order);
+
+pub(super) async fn send(stream: &mut UnixStream, message: &impl Encode) -> io::Result<()> {
+    stream.write_all(&codec::encode(VERSION, message)).await?;
+    stream.shutdown().await
+}
+
+pub(super) async fn receive<T: Decode<()>>(stream: &mut UnixStream) -> io::Result<T> {
+    let mut bytes = Vec::new();
+    stream.take(MAX_BYTES).read_to_end(&mut bytes).await?;
+    Ok(codec::decode(VERSION, &bytes).map_err(io::Error::other)?.1)
+}

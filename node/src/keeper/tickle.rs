@@ -1,0 +1,92 @@
+//! Makes idle clients notice that their connection's other end is gone.
+//!
+//! A bare ACK with a wrong sequence number makes a client answer with the right ones. This machine has no such
+//! connection, so its kernel resets it. CTDB calls that a tickle.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use roost_cluster::ClientConnection;
+use socket2::{Domain, Protocol, Socket, Type};
+use tokio::time::sleep;
+
+/// So many are sent at once, with this pause behind them: 10,000 a second.
+const BURST: usize = 100;
+const PAUSE: Duration = Duration::from_millis(10);
+/// All are sent again behind the second announcement, in case the first was lost.
+const AGAIN: Duration = Duration::from_millis(1200);
+
+/// Sends the tickles from an address that this machine holds, in a task of its own.
+pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Result<()> {
+    let own = SocketAddr::new(ip, 0);
+    let socket = Socket::new(Domain::for_address(own), Type::RAW, Some(Protocol::TCP))?;
+    socket.bind(&own.into())?;
+    socket.set_nonblocking(true)?;
+    tokio::spawn(async move {
+        for pause in [Duration::ZERO, AGAIN] {
+            sleep(pause).await;
+            for burst in connections.chunks(BURST) {
+                for connection in burst {
+                    let peer = SocketAddr::new(connection.peer.ip(), 0);
+                    // A client that cannot be reached finds out by its keep-alive.
+                    let _ = socket.send_to(&bare_ack(ip, *connection), &peer.into());
+                }
+                sleep(PAUSE).await;
+            }
+        }
+    });
+    Ok(())
+}
+
+/// A TCP header with sequence and acknowledgement number 0 (RFC 9293, 3.1).
+fn bare_ack(own: IpAddr, ClientConnection { peer, port }: ClientConnection) -> Vec<u8> {
+    const FIVE_WORDS_AND_ACK: [u8; 2] = [5 << 4, 0x10];
+    const WINDOW: [u8; 2] = [0x04, 0];
+    const CHECKSUM: usize = 16;
+    let ports = [port.to_be_bytes(), peer.port().to_be_bytes()].concat();
+    let mut header = [&ports[..], &[0; 8], &FIVE_WORDS_AND_ACK, &WINDOW, &[0; 4]].concat();
+    // The pseudo headers of both families add up to the addresses, the protocol and the length.
+    let summed = [
+        octets(own),
+        octets(peer.ip()),
+        vec![0, 6, 0, header.len() as u8],
+        header.clone(),
+    ]
+    .concat();
+    header[CHECKSUM..][..2].copy_from_slice(&checksum(&summed).to_be_bytes());
+    header
+}
+
+fn octets(ip: IpAddr) -> Vec<u8> {
+    match ip {
+        IpAddr::V4(ip) => ip.octets().into(),
+        IpAddr::V6(ip) => ip.octets().into(),
+    }
+}
+
+/// RFC 1071, for an even number of bytes.
+fn checksum(bytes: &[u8]) -> u16 {
+    let words = bytes
+        .as_chunks()
+        .0
+        .iter()
+        .map(|word| u16::from_be_bytes(*word));
+    !words.fold(0, |sum: u16, word| {
+        let (sum, carry) = sum.overflowing_add(word);
+        sum + u16::from(carry)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checksum_is_that_of_the_example_in_rfc_1071() {
+        assert_eq!(
+            checksum(&[0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7]),
+            !0xddf2
+        );
+    }
+}
