@@ -29,6 +29,14 @@ CORRECTIONS = [
         "for (auto cfd : cfds) {\n"
         "      flush_memtable_ids.push_back(&flush_req.cfd_to_max_mem_id_to_persist.at(cfd));",
     ),
+    # A blob file without a footer is never deleted, in case a direct write is about to fill it. The hub makes no such
+    # writes, and each crash during a flush leaves such a file for ever.
+    (
+        "db/db_impl/db_impl_files.cc",
+        1,
+        "return ShouldKeepFooterlessBlobFile(fs_.get(), file_options_, blob_file_path);",
+        "return false;",
+    ),
 ]
 
 

@@ -1,4 +1,4 @@
-//! Compactions that write large values to files of their own.
+//! Large values in files of their own, and RocksDB's faults with them.
 
 use super::files::noise;
 use super::*;
@@ -73,4 +73,15 @@ fn values_in_files_of_their_own_stay_when_no_more_are_written() {
             assert!(value[..] == noise(row.into(), 4000)[..]);
         }
     }
+}
+
+/// RocksDB 11.8 keeps it for ever if it is not corrected.
+#[test]
+fn a_blob_file_that_a_crash_left_unfinished_is_deleted() {
+    let dir = TempDir::new().unwrap();
+    drop(open(dir.path()));
+    let unfinished = dir.path().join("000002.blob");
+    std::fs::write(&unfinished, noise(1, 4000)).unwrap();
+    let _store = open(dir.path());
+    assert_eq!(unfinished.exists(), cfg!(uncorrected_rocksdb));
 }
