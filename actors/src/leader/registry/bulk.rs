@@ -1,6 +1,7 @@
 //! Many changes in few log entries.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use roost_model::twin::TwinLimits;
 use roost_model::{Authentication, ErrorCode, Identity, NoNewId, Status};
@@ -28,6 +29,8 @@ const TWIN: usize = 16;
 /// Bytes of stored twins that one entry may rewrite. A short command can cost as much as its twin is long, and all other
 /// clients of the partition wait while an entry is applied.
 const ENTRY_TWIN_BYTES: usize = 256 << 10;
+/// The pause between such entries. Without it a few of these requests take all processors, and outrun the flushes.
+const ENTRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// The command of a [`BulkOperation`].
 struct BulkCommand(Command);
@@ -82,6 +85,9 @@ impl ServeAtLeader for ApplyBulk {
         let (commands, costs) = prepare(leadership, commands).await?;
         let mut items = commands.into_iter().zip(places.into_iter().zip(disables));
         for (number, length) in entry_lengths(&costs).into_iter().enumerate() {
+            if number > 0 {
+                tokio::time::sleep(ENTRY_PAUSE).await;
+            }
             let (commands, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
             match apply_entry(leadership, commands, items).await {
                 Ok(failed) => failures.extend(failed),
