@@ -17,6 +17,9 @@ const SYNC_STEP_BYTES: u64 = 1 << 20;
 /// half a second and more on a slow disk; one that is slower than a client fills the next memtables stalls
 /// all writes for seconds. The rate starts at half, so that the flush of a crash recovery is not slowed.
 const BACKGROUND_BYTES: i64 = 1280 << 20;
+/// Bytes a second that the log takes while its flushes are behind: half of their lowest rate, so that they catch up. A
+/// client that floods the hub is slowed then, where a stop would hold up all others for a second.
+const SLOWED_LOG_BYTES: i64 = BACKGROUND_BYTES / 40;
 /// The refill period of the rate limiter. RocksDB tunes the rate after a hundred of them.
 const BACKGROUND_STEP: Duration = Duration::from_millis(4);
 /// Compactions get priority over flushes once in this many times; RocksDB's default.
@@ -77,7 +80,8 @@ impl Default for LogOptions {
 
 impl LogOptions {
     pub(crate) fn database(&self) -> Result<Options, rocksdb::Error> {
-        let mut options = base(self.disposable)?;
+        let slowed = format!("delayed_write_rate={SLOWED_LOG_BYTES}");
+        let mut options = base(self.disposable)?.get_options_from_string(slowed)?;
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
         options.set_enable_pipelined_write(false);
         // A torn write is cut off before the database is opened, see `records`; anything else is damage and
@@ -98,7 +102,8 @@ impl LogOptions {
         let mut options = Options::default();
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(self.write_buffer_bytes);
-        options.set_max_write_buffer_number(3);
+        // With more than three, RocksDB slows writes down one memtable before it would stop them.
+        options.set_max_write_buffer_number(4);
         options.set_compression_type(DBCompressionType::None);
         options
     }
