@@ -233,7 +233,12 @@ impl Disk {
 
     /// Takes from a copy of the log database, made at the moment of a crash, what is lost.
     pub(super) fn crash(&mut self, copied_log: &Path, loss: Loss) -> anyhow::Result<()> {
-        let log = self.log.take().context("nothing was mounted")?;
+        let mut log = self.log.take().context("nothing was mounted")?;
+        // A hub that has left makes the node flush its log to tables. Nothing is synced of the file that this begins.
+        let newest = newest_log(&log.folder)?;
+        if let Some(name) = newest.file_name().filter(|name| *name != log.name) {
+            (log.name, log.file, log.synced) = (name.to_owned(), File::open(&newest)?, 0);
+        }
         // An empty file has nothing to lose, and a copy may lack it.
         if log.file.metadata()?.len() == 0 {
             return Ok(());
