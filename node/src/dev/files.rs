@@ -62,21 +62,13 @@ pub(super) fn prepare(
     let hub = hub(settings, &names, policies_file)?;
     for node in nodes {
         let id = u64::from(node.id);
-        let link = authority
-            .issue_node(id, CERTIFICATE_LIFETIME)?
-            .write(directory, &format!("node-{id}"))?;
-        let certificates = CertificatePaths {
-            ca: authority.certificate_file().to_owned(),
-            certificate: link.certificate,
-            key: link.key,
-        };
         let config = NodeConfig {
             cluster: ClusterSettings {
                 name: settings.hub.clone(),
                 node_id: id,
                 listen: node.socket(CLUSTER_PORT),
                 advertise: None,
-                certificates,
+                certificates: link_certificates(&authority, directory, id)?,
                 peers: peers.clone(),
                 raft: RaftTimings::default(),
                 clock_settle: ClusterSettings::CLOCK_SETTLE,
@@ -118,6 +110,21 @@ pub(super) fn prepare(
         ca: authority.certificate_file().to_owned(),
         policies,
         rsa,
+    })
+}
+
+fn link_certificates(
+    authority: &Authority,
+    directory: &Path,
+    id: u64,
+) -> Result<CertificatePaths, DevError> {
+    let link = authority
+        .issue_node(id, CERTIFICATE_LIFETIME)?
+        .write(directory, &format!("node-{id}"))?;
+    Ok(CertificatePaths {
+        ca: authority.certificate_file().to_owned(),
+        certificate: link.certificate,
+        key: link.key,
     })
 }
 
