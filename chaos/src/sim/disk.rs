@@ -210,22 +210,12 @@ impl Disk {
         }
     }
 
-    /// Follows the log to a new write-ahead file. The removal of a hub's groups begins one: it waits for an fsync and
-    /// then flushes the old file to tables. To be called after the process has run, before [`Disk::note_syncs`].
-    pub(super) fn follow_rotation(&mut self, drive: &LogDrive) -> anyhow::Result<()> {
-        if let Some(log) = self.log.as_mut().filter(|log| log.syncs != drive.syncs()) {
-            let path = newest_log(&log.folder)?;
-            log.name = path.file_name().unwrap_or_default().to_owned();
-            log.file = File::open(path)?;
-        }
-        Ok(())
-    }
-
     /// Notes what is on the disk for good. Some fsyncs are asked for and waited for at once.
-    pub(super) fn note_syncs(&mut self, drive: &LogDrive) -> io::Result<()> {
+    pub(super) fn note_syncs(&mut self, drive: &LogDrive) -> anyhow::Result<()> {
         if let Some(log) = &mut self.log
             && std::mem::replace(&mut log.syncs, drive.syncs()) != drive.syncs()
         {
+            log.follow_rotation()?;
             log.synced = log.file.metadata()?.len();
         }
         Ok(())
@@ -234,11 +224,7 @@ impl Disk {
     /// Takes from a copy of the log database, made at the moment of a crash, what is lost.
     pub(super) fn crash(&mut self, copied_log: &Path, loss: Loss) -> anyhow::Result<()> {
         let mut log = self.log.take().context("nothing was mounted")?;
-        // A hub that has left makes the node flush its log to tables. Nothing is synced of the file that this begins.
-        let newest = newest_log(&log.folder)?;
-        if let Some(name) = newest.file_name().filter(|name| *name != log.name) {
-            (log.name, log.file, log.synced) = (name.to_owned(), File::open(&newest)?, 0);
-        }
+        log.follow_rotation()?;
         // An empty file has nothing to lose, and a copy may lack it.
         if log.file.metadata()?.len() == 0 {
             return Ok(());
@@ -280,6 +266,19 @@ impl Disk {
                 file.write_all_at(&vec![0; (end - begin) as usize], begin)?;
             }
             begin = end;
+        }
+        Ok(())
+    }
+}
+
+// === impl LogFile ===
+
+impl LogFile {
+    /// Goes on to a new write-ahead file. A hub that is deleted or has left begins one: the old one is flushed to tables.
+    fn follow_rotation(&mut self) -> anyhow::Result<()> {
+        let newest = newest_log(&self.folder)?;
+        if let Some(name) = newest.file_name().filter(|name| *name != self.name) {
+            (self.name, self.file, self.synced) = (name.to_owned(), File::open(&newest)?, 0);
         }
         Ok(())
     }

@@ -271,7 +271,6 @@ impl SimNode {
             }
             tokio::time::sleep(STEP).await;
         });
-        self.disk.follow_rotation(&life.drive)?;
         self.disk.note_syncs(&life.drive)?;
         Ok(())
     }
