@@ -105,14 +105,22 @@ async fn reconcile(
         let id = PartitionId(number as u16);
         let group = partition_group(unit.id, id);
         let cannot_open = |error| format!("cannot open {}: {error}", meta.group_name(group));
-        let wanted = meta.members(unit.id, id).contains(&shared.me);
+        let initial = record.initial.get(number).map_or(&[][..], Vec::as_slice);
+        // A first voter that was away until the placement changed has no log yet, and its group still counts on it.
+        let wanted = meta.members(unit.id, id).contains(&shared.me)
+            || (initial.contains(&shared.me)
+                && log_of(shared, group)
+                    .and_then(|log| log.is_new())
+                    .map_err(cannot_open)?);
         match unit.replica(id) {
+            // One with entries was not let go before the node stopped.
             None if wanted
                 || (stored.contains(&group)
-                    && has_entries(shared, group).map_err(cannot_open)?) =>
+                    && !log_of(shared, group).map_err(cannot_open)?.is_empty()) =>
             {
-                let initial = record.initial.get(number).cloned().unwrap_or_default();
-                open(shared, unit, id, initial).await.map_err(cannot_open)?;
+                open(shared, unit, id, initial.to_vec())
+                    .await
+                    .map_err(cannot_open)?;
             }
             None => continue,
             Some(partition) if !wanted => close_when_released(shared, unit, partition).await,
@@ -123,10 +131,9 @@ async fn reconcile(
     Ok(presence)
 }
 
-/// Whether the log of a replica is on this node's disk: it was not let go before the node stopped.
-fn has_entries(shared: &Shared, group: GroupId) -> io::Result<bool> {
+fn log_of(shared: &Shared, group: GroupId) -> io::Result<LogStore> {
     let log = shared.storage.log.group(group).map_err(io::Error::other)?;
-    Ok(!LogStore::new(log).is_empty())
+    Ok(LogStore::new(log))
 }
 
 async fn open(

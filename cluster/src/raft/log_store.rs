@@ -91,6 +91,11 @@ impl LogStore {
         }
     }
 
+    /// Whether it has never had an entry, nor has an earlier log of the group on this node.
+    pub(crate) fn is_new(&self) -> Result<bool, io::Error> {
+        Ok(self.is_empty() && self.promised()?.is_none())
+    }
+
     /// Removes the log and keeps what it has promised. Blocks for an fsync.
     pub(crate) fn destroy(self, logs: &roost_engine::LogStore) -> Result<(), io::Error> {
         let promised = self.promised()?.max(self.last_log_id()?);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use roost_cluster::{Cluster, MovePhase};
+use roost_cluster::{Cluster, MovePhase, new_cluster_key};
 use roost_engine::{Batch, TableId};
 
 use super::*;
-use crate::sim::invariant;
 use crate::sim::lan::ADDRESS;
 use crate::sim::node::Standstill;
+use crate::sim::{invariant, plan};
 
 const OLD: [u64; 3] = [1, 2, 3];
 const NEW: [u64; 3] = [4, 5, 6];
@@ -262,4 +262,36 @@ fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
         kept.iter().any(|kept| kept == "rows in table identity"),
         "{kept:?}"
     );
+}
+
+#[test]
+fn a_first_voter_that_was_away_until_its_replica_was_to_move_still_votes() {
+    let _in_place = InPlace::enter();
+    let mut world = formed(1, "unborn");
+    pass(&mut world, 3_000);
+    world.crash(NodeId(2), Loss::Nothing).unwrap();
+    let hub = command(&mut world, 1, |cluster| async move {
+        cluster.set_cluster_key(new_cluster_key()).await.unwrap();
+        cluster
+            .create_hub(plan::second_hub(1).unwrap())
+            .await
+            .unwrap()
+    });
+    // It is let in and never comes, so the voters stay.
+    operator::join(&world.nodes[&NodeId(1)], NodeId(4));
+    let is_to_go = |world: &mut World| {
+        !meta(world, 1)
+            .replicas(hub, PartitionId(0))
+            .contains(&NodeId(2))
+    };
+    assert!(world.run_until(LIMIT, is_to_go).unwrap());
+    world.crash(NodeId(3), Loss::Nothing).unwrap();
+    world.start(NodeId(2)).unwrap();
+    let has_log = |world: &mut World| {
+        let replicas = world.nodes[&NodeId(2)].replicas(hub);
+        replicas
+            .iter()
+            .any(|replica| replica.reader().position().is_some())
+    };
+    assert!(world.run_until(LIMIT, has_log).unwrap());
 }
