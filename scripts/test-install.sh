@@ -214,7 +214,8 @@ check_hardening() {
 
 give_the_hub_an_address() {
   for machine in 1 2 3; do
-    on "$machine" "sed -i 's|^# networks = \[\]|networks = [\"10.0.0.48/28\"]|' /etc/roost/node.toml
+    on "$machine" "sed -i '/^\[addresses\]/d' /etc/roost/node.toml
+      printf '%s\n' '[addresses]' 'networks = [\"10.0.0.48/28\"]' >>/etc/roost/node.toml
       systemctl enable --now roost-addresses
       systemd-analyze verify --man=no roost-addresses.service"
     restart_node "$machine"

@@ -70,7 +70,8 @@ power_on() { # machine
       echo "$BASHPID" >"$group/cgroup.procs"
     done
     exec systemd-nspawn --boot --directory "$work/$1" --machine "$name" --register=no --keep-unit \
-      --network-namespace-path "/run/netns/$name" --resolv-conf=off --link-journal=no --console=read-only
+      --network-namespace-path "/run/netns/$name" --capability=CAP_NET_ADMIN \
+      --resolv-conf=off --link-journal=no --console=read-only
   ) >"$work/$1.console" 2>&1 &
   supervisor[$1]=$!
   eventually on "$1" 'systemctl is-active multi-user.target'
