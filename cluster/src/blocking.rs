@@ -49,10 +49,9 @@ pub fn set_pace(pace: Duration) {
 /// Does work that blocks on the thread that runs this task, which gives its other tasks away first.
 pub(crate) fn here<T>(work: impl FnOnce() -> T) -> T {
     // A runtime of one thread, as the simulation's, has no other to give them to.
-    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-        work()
-    } else {
-        tokio::task::block_in_place(work)
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }
 

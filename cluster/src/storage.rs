@@ -123,6 +123,8 @@ impl Storage {
             ..options
         };
         let state = StateStore::open(&dir.join(STATE), &roost_partition::tables(), options)?;
+        // Short entries are applied on the runtime's threads; with all of these waiting, peers take the node for dead.
+        state.wrap_stalled_writes(|write| crate::blocking::here(write));
         check_release(&state, dir)?;
         let incarnation = next_incarnation(&state, dir, me)?;
         let start = Start::next(&state, incarnation)?;

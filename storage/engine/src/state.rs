@@ -15,13 +15,13 @@ mod shards;
 mod view;
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use rocksdb::{Cache, FlushOptions, WriteBatch, WriteOptions};
+use rocksdb::{Cache, ErrorKind, FlushOptions, WriteBatch, WriteOptions};
 
 use crate::batch::{Batch, Change};
 use crate::error::EngineError;
@@ -59,7 +59,11 @@ struct Inner {
     writes: AtomicU64,
     /// How many of them the last flush has covered. Held while a flush runs.
     flushed: Mutex<u64>,
+    stall_wrapper: OnceLock<StallWrapper>,
 }
+
+/// Calls its argument once.
+type StallWrapper = fn(&mut dyn FnMut());
 
 impl std::fmt::Debug for StateStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -92,6 +96,7 @@ impl StateStore {
             views: Arc::default(),
             writes: AtomicU64::new(0),
             flushed: Mutex::new(0),
+            stall_wrapper: OnceLock::new(),
         };
         Ok(StateStore {
             inner: Arc::new(inner),
@@ -105,6 +110,34 @@ impl StateStore {
     /// out of service.
     pub fn write(&self, batch: Batch) -> Result<(), EngineError> {
         self.inner.failure.check()?;
+        let written = match self.write_rows(&batch, false)? {
+            Err(error) if error.kind() == ErrorKind::Incomplete => {
+                let mut written = Ok(Ok(()));
+                let wait = self.inner.stall_wrapper.get().copied();
+                wait.unwrap_or(|write| write())(&mut || written = self.write_rows(&batch, true));
+                written?
+            }
+            written => written,
+        };
+        self.poison_on_error(written)?;
+        self.inner.writes.fetch_add(1, Ordering::AcqRel);
+        metrics::state_written(batch.byte_len());
+        Ok(())
+    }
+
+    /// Has every write that must wait for flushes or compactions made inside `wrapper`, which can first hand its
+    /// thread's other work to another one. Such a wait takes seconds when the disk is slower than the clients. Only the
+    /// first call counts.
+    pub fn wrap_stalled_writes(&self, wrapper: StallWrapper) {
+        self.inner.stall_wrapper.get_or_init(|| wrapper);
+    }
+
+    /// Without `may_wait`, a write that would be stalled changes nothing and fails as incomplete.
+    fn write_rows(
+        &self,
+        batch: &Batch,
+        may_wait: bool,
+    ) -> Result<Result<(), rocksdb::Error>, EngineError> {
         let mut rows = WriteBatch::with_capacity_bytes(batch.byte_len());
         for (table, change) in batch.changes() {
             let family = &self.family(table, change.first_key())?;
@@ -116,12 +149,10 @@ impl StateStore {
         }
         let mut options = WriteOptions::default();
         options.disable_wal(true);
+        options.set_no_slowdown(!may_wait);
         // A write that races with the drop of its shard must not put the store out of service.
         options.set_ignore_missing_column_families(true);
-        self.poison_on_error(self.db().write_opt(rows, &options))?;
-        self.inner.writes.fetch_add(1, Ordering::AcqRel);
-        metrics::state_written(batch.byte_len());
-        Ok(())
+        Ok(self.db().write_opt(rows, &options))
     }
 
     /// Reads one row.

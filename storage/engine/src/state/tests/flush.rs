@@ -37,3 +37,25 @@ fn a_flush_does_not_end_with_one_that_was_under_way() {
         }
     }
 }
+
+#[test]
+fn a_write_that_has_to_wait_does_so_in_the_wrapper_and_is_whole() {
+    static STALLS: AtomicU64 = AtomicU64::new(0);
+    let dir = TempDir::new().unwrap();
+    let options = StateOptions {
+        write_buffer_bytes: 64 << 10,
+        ..StateOptions::default()
+    };
+    let store = StateStore::open(dir.path(), &tables(), options).unwrap();
+    store.wrap_stalled_writes(|write| {
+        STALLS.fetch_add(1, Ordering::Relaxed);
+        write();
+    });
+    let (value, mut written) = ("x".repeat(64 << 10), 0);
+    while STALLS.load(Ordering::Relaxed) < 3 {
+        assert!(written < 10_000, "flushes keep up with every write");
+        put(&store, &[(SMALL, &format!("{written:05}"), &value)]);
+        written += 1;
+    }
+    assert_eq!(keys(store.scan(SMALL, b"", b"~")).len(), written);
+}
