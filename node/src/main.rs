@@ -33,8 +33,7 @@ fn main() -> ExitCode {
     match cli::Cli::from_arguments().execute() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let told = output::reasons(&error);
-            eprintln!("{}: {told}", output::Paint::stderr().bad("error"));
+            output::print_error(&error);
             ExitCode::FAILURE
         }
     }

@@ -51,6 +51,11 @@ pub(crate) fn write(text: fmt::Arguments<'_>) {
     }
 }
 
+/// The last line of a command that has failed.
+pub(crate) fn print_error(error: &anyhow::Error) {
+    eprintln!("{}: {}", Paint::stderr().bad("error"), reasons(error));
+}
+
 /// An error and what it came from, each reason once: many errors repeat their sources in their own words. Some quote
 /// the hub, or a node's log.
 pub(crate) fn reasons(error: &anyhow::Error) -> String {

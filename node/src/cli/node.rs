@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::config::{LogConfig, NodeConfig, unknown_variables};
-use crate::output::reasons;
+use crate::output::{print_error, reasons};
 use crate::{run, telemetry};
 
 const EXAMPLES: &str = "\
@@ -42,12 +42,25 @@ impl NodeArgs {
             }
         };
         if let Err(error) = &outcome
-            && telemetry::log_last_error(format, &reasons(error))
+            && !telemetry::log_last_error(format, &reasons(error))
         {
-            // The line is written; as text it would be one that programs cannot read.
-            std::process::exit(1);
+            print_error(error);
         }
-        outcome
+        exit_at_once(outcome.is_err().into())
+    }
+}
+
+/// Ends the process without the exit handlers of its libraries. Threads of the listeners, the runtime and RocksDB still
+/// run, and would crash on what these handlers free. Everything that must last is synced by now.
+fn exit_at_once(status: i32) -> ! {
+    let _ = std::io::Write::flush(&mut std::io::stdout());
+    #[expect(
+        unsafe_code,
+        reason = "the standard library has no exit without handlers"
+    )]
+    // SAFETY: `_exit` takes any number, touches no memory of the process and does not return.
+    unsafe {
+        nix::libc::_exit(status)
     }
 }
 
