@@ -48,6 +48,7 @@ class Bench:
         self.roost("hub", "set", f"limits.max_identities={devices + 1000}")
         lines = (f'{{"id":"d{n}","tags":{{"site":{n // 20}}}}}\n' for n in range(devices))
         self.roost("import", "-", input="".join(lines).encode())
+        self.until_at_rest()
         while size > 0:
             sent = self.publish("-c", "64", "--size", str(EVENT_BYTES), "--seconds", "2")
             size -= sent["acked_in_all"] * EVENT_BYTES

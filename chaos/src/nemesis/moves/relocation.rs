@@ -17,7 +17,7 @@ use super::watchers::{Prober, Sniffer};
 use crate::harness::{Patience, until};
 use crate::nemesis::shell::run;
 
-/// For how long acknowledgements are timed before a move.
+/// For how long acknowledgements are timed before a move. Each 2 GB add as much before it, and after it.
 const USUAL: Duration = Duration::from_secs(10);
 const MOVING: Patience = Patience {
     limit: Duration::from_secs(1800),
@@ -108,7 +108,8 @@ pub(super) async fn undisturbed(
 ) -> anyhow::Result<Row> {
     let ip = site.address();
     let (idle, before) = (clients.connect_idle(ip).await?, Instant::now());
-    sleep(USUAL).await;
+    let usual_span = USUAL * (1 + (plan.event_bytes / 2_000_000_000) as u32);
+    sleep(usual_span).await;
     let bytes = bytes_in(&site.fleet.data(site.home[0]).join("state"))?;
     let begun = Instant::now();
     begin(site, &plan.move_rate).await?;
@@ -126,8 +127,17 @@ pub(super) async fn undisturbed(
     until_arrived(site).await?;
     let freed = ended.elapsed();
     clients.go_on().await?;
-    let [usual, copying, switching] =
-        [(before, begun), (begun, switched), (switched, ended)].map(|span| clients.p99(span));
+    // Before a large move the disks are still busy with what has filled the hub.
+    let rested = Instant::now();
+    sleep(usual_span - USUAL).await;
+    let spans = [
+        (before, begun),
+        (begun, switched),
+        (switched, ended),
+        (rested, Instant::now()),
+    ];
+    let [usual, copying, switching, after] = spans.map(|span| clients.p99(span));
+    let after = (usual_span > USUAL).then(|| format!(", {after:.1?} after it"));
     Ok(Row {
         name: "the hub moves to three other nodes",
         span: (begun, Instant::now()),
@@ -139,10 +149,11 @@ pub(super) async fn undisturbed(
         reconnects: 0,
         note: format!(
             "{} MB copied in {:.1?}, ended {:.1?} later, disks free within {freed:.1?}; p99 of acknowledgements \
-             {usual:.1?} before, {copying:.1?} during the copy, {switching:.1?} during the switch",
+             {usual:.1?} before, {copying:.1?} during the copy, {switching:.1?} during the switch{}",
             bytes / 1_000_000,
             switched - begun,
             ended - switched,
+            after.unwrap_or_default(),
         ),
     })
 }
