@@ -15,7 +15,7 @@ SETUP := scripts/setup.sh
 FLAGS := --release --ignore-rust-version
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check test chaos package test-install fuzz bench fmt lint clean-data
+.PHONY: help setup build dev check test test-endpoints chaos package test-install fuzz bench fmt lint clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -39,6 +39,10 @@ check: ## the quick part: format, lints, unit tests and the rules of the house
 test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs
 	@scripts/test.sh
 
+test-endpoints: ## routes to every kind of server, also under kills; installs the servers (needs micromamba)
+	@$(SETUP) build nodes tests servers
+	@scripts/test-endpoints.sh
+
 chaos: ## break a cluster for MINUTES=10 (FAULTS=kill,pause,…; as root: networks and disks, too)
 	@$(SETUP) build nodes tests faults
 	@scripts/build.sh
@@ -59,7 +63,7 @@ fuzz: ## look for bytes that break the AMQP decoders and engine (SECONDS_EACH=30
 	@scripts/fuzz.sh $(SECONDS_EACH)
 
 bench: ## measure side by side with other brokers; the table goes to benches/README.md
-	@$(SETUP) build nodes
+	@$(SETUP) build nodes servers
 	@benches/run.sh
 
 fmt: ## format the code

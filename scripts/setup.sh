@@ -3,6 +3,7 @@
 #   build   compiling
 #   nodes   a development cluster: its ports can be bound without being root
 #   tests   the SDKs that the tests drive
+#   servers the endpoints of routes that Debian has
 #   faults  breaking networks and clocks
 # Quiet and quick when nothing is to be done. With --dry-run in front it only says what it would do.
 set -euo pipefail
@@ -38,6 +39,14 @@ has_libclang() { # bindgen loads it while RocksDB's bindings are generated
 }
 has_libfaketime() { # gives a node of the chaos tests a wall clock of its own
   find /usr/lib -maxdepth 3 -name 'libfaketimeMT.so.1' -print -quit | grep -q .
+}
+
+need_servers() {
+  need mosquitto type -P mosquitto
+  need mosquitto-clients type -P mosquitto_pub
+  need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
+  need nats-server type -P nats-server
+  need influxdb type -P influxd
 }
 
 install_missing() {
@@ -93,18 +102,18 @@ for argument; do
       need procps type -P kill
       # With these packages Debian starts servers, which a developer's machine is spared.
       if [ -n "${CI:-}" ]; then
-        need mosquitto type -P mosquitto
-        need mosquitto-clients type -P mosquitto_pub
+        need_servers
         need prometheus type -P promtool
       fi
       ;;
+    servers) need_servers ;;
     faults)
       need iproute2 command -v ip
       need nftables command -v nft
       need libfaketime has_libfaketime
       ;;
     *)
-      echo "usage: scripts/setup.sh [--dry-run] build|nodes|tests|faults..." >&2
+      echo "usage: scripts/setup.sh [--dry-run] build|nodes|tests|servers|faults..." >&2
       exit 2
       ;;
   esac

@@ -14,6 +14,7 @@ mod queue;
 pub(crate) mod readers;
 mod registry;
 mod revocation;
+mod routing;
 mod trouble;
 mod twin;
 
@@ -36,6 +37,7 @@ pub use crate::wire::registry::{
     BulkOperation, ConnectionView, IdentityDraft, IdentityView, RegistryStatistics, SessionView,
     TwinDraft,
 };
+pub use crate::wire::routing::LaneReport;
 pub use crate::wire::trouble::{Trouble, TroubleKind};
 pub use crate::wire::twin::TwinChange;
 pub use events::{EventPage, StoredEvent};
@@ -49,6 +51,7 @@ pub use registry::keys::Regenerated;
 #[expect(deprecated, reason = "the path was released")]
 pub use roost_partition::KeptLetter;
 pub use roost_partition::{DeadLetterView, PutMode, WaitingMessage, WhichKey};
+pub use routing::EndpointHealth;
 pub use twin::TwinView;
 
 /// How long a call looks for a leader before it gives up.

@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 
 use crate::node::NodeResources;
 use crate::node::metrics::Gauges;
+use crate::node::sink::Connector;
 use crate::node::timings::Timings;
 use crate::system::ActorSystem;
 use crate::wire::session::CloseReason;
@@ -36,8 +37,14 @@ struct Inner {
 
 impl Hubs {
     /// Starts serving every hub that the cluster has or will have. Call it once for a node.
-    pub fn start(cluster: Cluster, timings: Timings) -> Hubs {
-        let node = Arc::new(NodeResources::default());
+    ///
+    /// Without a `connector` this node refuses new routes and delivers none.
+    pub fn start(
+        cluster: Cluster,
+        timings: Timings,
+        connector: Option<Arc<dyn Connector>>,
+    ) -> Hubs {
+        let node = Arc::new(NodeResources::new(connector));
         let first = ActorSystem::for_hub(cluster.first_hub(), timings.clone(), Arc::clone(&node));
         let inner = Arc::new(Inner {
             runtime: Handle::current(),

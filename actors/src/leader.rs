@@ -21,6 +21,7 @@ mod queue;
 mod readers;
 mod registry;
 mod revocation;
+mod routing;
 mod session;
 pub(crate) mod telemetry;
 pub(crate) mod term;
@@ -44,6 +45,7 @@ use device::Device;
 use partition::PartitionMessage;
 use query::indexing::Indexing;
 use readers::TermLeases;
+use routing::LaneTable;
 
 /// How long a session's end may take to reach its edge before the leader goes on without.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
@@ -67,6 +69,7 @@ struct TermState {
     actor: OnceLock<ActorRef<PartitionMessage>>,
     leases: TermLeases,
     indexing: Indexing,
+    lanes: LaneTable,
 }
 
 /// Serves a request that passes no actor.
@@ -82,6 +85,7 @@ impl Leadership {
             actor: OnceLock::new(),
             leases: TermLeases::new(&context, term),
             indexing: Indexing::default(),
+            lanes: LaneTable::default(),
         });
         Leadership {
             context,

@@ -45,6 +45,6 @@ pub use edge::*;
 pub use hubs::Hubs;
 pub use node::settings::Settings;
 pub use node::timings::Timings;
-pub use node::{auth, describe};
+pub use node::{auth, describe, sink};
 pub use released::*;
 pub use system::ActorSystem;

@@ -13,8 +13,10 @@ pub(crate) mod query;
 pub(crate) mod random;
 pub(crate) mod readers;
 pub(crate) mod revocation;
+pub(crate) mod routing;
 pub(crate) mod session;
 pub(crate) mod settings;
+pub mod sink;
 pub(crate) mod timings;
 pub(crate) mod trouble;
 pub(crate) mod twin;
@@ -25,6 +27,7 @@ use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use bytes::Bytes;
 use dashmap::DashMap;
 use roost_cluster::{Cluster, Hub, MetaState, PartitionHandle, Role};
+use roost_model::routing::HubRouting;
 use roost_model::{ConnectionEpoch, Identity, Limits, NodeId, PartitionId, partition_of};
 use tokio::sync::{Semaphore, watch};
 
@@ -43,6 +46,7 @@ use readers::ReaderTable;
 use session::EdgeSession;
 use session::table::Sessions;
 use settings::{Settings, TrustCache};
+use sink::Connector;
 use timings::Timings;
 use trouble::Troubles;
 
@@ -82,16 +86,19 @@ pub(crate) struct NodeResources {
     pub(crate) drain: DrainPacer,
     /// Sessions of all hubs, counted once a second.
     pub(crate) sessions: AtomicUsize,
+    /// Without one, routes are refused.
+    pub(crate) connector: Option<Arc<dyn Connector>>,
 }
 
-impl Default for NodeResources {
-    fn default() -> NodeResources {
+impl NodeResources {
+    pub(crate) fn new(connector: Option<Arc<dyn Connector>>) -> NodeResources {
         // Two at least, so that a long query leaves room for another.
         let processors = std::thread::available_parallelism().map_or(2, |count| count.get().max(2));
         NodeResources {
             query_permits: Semaphore::new(processors),
             drain: DrainPacer::default(),
             sessions: AtomicUsize::new(0),
+            connector,
         }
     }
 }
@@ -127,6 +134,7 @@ pub(crate) trait ServeAtNode: Request<Server = AtNode, Address = ()> {
 pub fn describe() {
     metrics::describe_metrics();
     method::describe_metrics();
+    routing::describe_metrics();
 }
 
 impl Context {
@@ -192,6 +200,11 @@ impl Context {
 
     pub(crate) fn settings(&self) -> Option<Settings> {
         Settings::of(Arc::clone(&self.meta.borrow()), self.hub.id())
+    }
+
+    /// None for a hub that never had a routing.
+    pub(crate) fn routing(&self) -> Option<Arc<HubRouting>> {
+        self.meta.borrow().routing.get(&self.hub.id()).cloned()
     }
 
     /// Runs a long-lived task on the node's runtime, until the hub is deleted at the latest.

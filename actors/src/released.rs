@@ -18,7 +18,7 @@ impl ActorSystem {
     /// Starts serving all hubs on this node, and returns the first.
     #[deprecated(note = "use `Hubs::start`")]
     pub fn start(cluster: Cluster, timings: Timings) -> ActorSystem {
-        Hubs::start(cluster, timings).first()
+        Hubs::start(cluster, timings, None).first()
     }
 }
 

@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 24 and 12) and may answer under `[0]`; it is sent only to nodes whose level
+//! tag (the next are 25 and 12) and may answer under `[0]`; it is sent only to nodes whose level
 //! knows it. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod credential;
@@ -24,6 +24,7 @@ pub(crate) mod registry;
 pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod revocation;
+pub(crate) mod routing;
 pub(crate) mod session;
 pub(crate) mod stream;
 pub(crate) mod telemetry;
@@ -112,6 +113,9 @@ request::requests! {
     revocation {
         RevalidateSessions [21] -> [0] (), AtLeader, Always;
         AwaitRevision [4] -> [0] (), AtNode, Always;
+    }
+    routing {
+        ReadLanes [24] -> [0] Vec<routing::LaneReport>, AtLeader, Always;
     }
     trouble {
         ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always;

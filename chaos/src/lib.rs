@@ -14,6 +14,7 @@ pub mod membership;
 pub mod mixed;
 pub mod nemesis;
 mod publish;
+pub mod routes;
 pub mod sim;
 pub mod upgrade;
 

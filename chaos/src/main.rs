@@ -13,7 +13,7 @@ use clap::{Parser, Subcommand, ValueEnum as _};
 use roost_chaos::harness::{Logs, Release};
 use roost_chaos::load::Pace;
 use roost_chaos::nemesis::moves;
-use roost_chaos::{kill, membership, mixed, nemesis, upgrade};
+use roost_chaos::{kill, membership, mixed, nemesis, routes, upgrade};
 
 #[derive(Debug, Parser)]
 #[command(about = "Breaks clusters and holds them to their promises")]
@@ -45,6 +45,28 @@ enum Story {
     /// Fail a hub's IP address over in every way, and move the hub between six nodes, while devices
     /// send to that address. Takes root.
     Moves(MovesArguments),
+    /// Kill leaders and the endpoints of routes under load, and compare what was acknowledged with what
+    /// has arrived. ROOST_TARGETS names the endpoints' servers, with commas between or as `all`.
+    Routes(RoutesArguments),
+}
+
+#[derive(Debug, clap::Args)]
+struct RoutesArguments {
+    /// Devices, spread evenly over the three nodes.
+    #[arg(long, default_value_t = 24)]
+    devices: usize,
+    /// Messages per second and device.
+    #[arg(long, default_value_t = 5)]
+    rate: u32,
+    /// Each kills a node while the endpoints work, and one while they are down.
+    #[arg(long, default_value_t = 5)]
+    rounds: usize,
+    /// Folder for keys, configurations and data; what is in it is lost.
+    #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-routes"))]
+    data: PathBuf,
+    /// Loopback address of the first node; the others have the addresses after it.
+    #[arg(long, default_value = "127.0.27.1")]
+    first_address: Ipv4Addr,
 }
 
 #[derive(Debug, clap::Args)]
@@ -247,6 +269,11 @@ async fn on_real_clusters(story: Story) -> anyhow::Result<ExitCode> {
             println!("{report}");
             report.broken_promises().to_vec()
         }
+        Story::Routes(arguments) => {
+            let report = routes::run(&arguments.plan()).await?;
+            println!("{report}");
+            report.broken_promises()
+        }
         Story::Nemesis(arguments) => nemesis(&arguments.plan()).await?,
         Story::Moves(arguments) => {
             let report = Box::pin(moves::run(&arguments.plan())).await?;
@@ -326,6 +353,18 @@ impl UpgradeArguments {
             folder: self.data,
             first_address: self.first_address,
         })
+    }
+}
+
+impl RoutesArguments {
+    fn plan(self) -> routes::Plan {
+        routes::Plan {
+            devices: self.devices,
+            rate: self.rate,
+            rounds: self.rounds,
+            folder: self.data,
+            first_address: self.first_address,
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::de::Decoder;
@@ -13,6 +14,7 @@ use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use roost_model::codec::{self, CodecError, Version};
+use roost_model::routing::HubRouting;
 use roost_model::{Level, NodeId, PartitionId, SequenceNumber, Timestamp};
 use roost_partition::{Export, PartitionError, Reader};
 use tokio::sync::mpsc;
@@ -52,6 +54,8 @@ pub struct HubRecord {
     pub unit: NewUnit,
     /// The hub's own certificate with its key.
     pub certificate: Option<HubCertificate>,
+    /// Its routes and endpoints, with their secrets.
+    pub routing: Option<Arc<HubRouting>>,
 }
 
 /// Why a part cannot be read at the moment.
@@ -78,9 +82,10 @@ impl HubRecord {
     /// Its bytes, in the oldest version of the meta state that can hold it.
     pub fn to_bytes(&self) -> Bytes {
         let fields = (self.cluster, self.at, &self.unit);
-        match &self.certificate {
-            None => codec::encode(meta::version_of(Level(2)), &fields).into(),
-            own => codec::encode(meta::version_of(Level::HUBS), &(fields, own)).into(),
+        match (&self.certificate, &self.routing) {
+            (None, None) => codec::encode(meta::version_of(Level(2)), &fields).into(),
+            (own, None) => codec::encode(meta::version_of(Level::HUBS), &(fields, own)).into(),
+            both => codec::encode(meta::version_of(Level::ROUTES), &(fields, both)).into(),
         }
     }
 
@@ -98,6 +103,7 @@ impl Decode<Version> for HubRecord {
             at: Decode::decode(decoder)?,
             unit: Decode::decode(decoder)?,
             certificate: meta::decode_since(Level::HUBS, decoder)?,
+            routing: meta::decode_since(Level::ROUTES, decoder)?,
         })
     }
 }
@@ -193,6 +199,7 @@ impl Hub {
             at: self.cluster().clock().now(),
             unit: meta.units.get(&self.id())?.without_placement(),
             certificate: meta.certificates.get(&self.id()).cloned(),
+            routing: meta.routing.get(&self.id()).cloned(),
         })
     }
 }

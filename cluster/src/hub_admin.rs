@@ -134,7 +134,11 @@ impl Cluster {
             .await
     }
 
-    pub(crate) async fn require_level(&self, level: Level) -> Result<(), HubAdminError> {
+    /// Checks that the cluster works at a level.
+    ///
+    /// # Errors
+    /// [`HubAdminError::UpgradeUnfinished`] if it does not.
+    pub async fn require_level(&self, level: Level) -> Result<(), HubAdminError> {
         // It may have been raised a moment ago, through another node.
         match self.shared.await_meta(|meta| meta.level >= level).await {
             true => Ok(()),

@@ -280,7 +280,9 @@ fn hub_events(
     }
     let meta = meta.borrow();
     let hub = &meta.units.get(&unit)?.settings.configuration;
-    (!hub.events.is_empty()).then(|| HubEvents::new(&hub.name, hub.events))
+    let routing = meta.routing.get(&unit);
+    let sources = routing.map_or(hub.events, |routing| routing.event_sources(hub.events));
+    (!sources.is_empty()).then(|| HubEvents::new(&hub.name, sources))
 }
 
 fn propose_error(error: ClientWriteError<TypeConfig>) -> ProposeError {

@@ -133,3 +133,24 @@ tests:
           - exp_labels: { severity: critical, hub: b.example }
             exp_annotations:
               summary: "another machine answers for an address of b.example"
+  - name: an endpoint fails in one partition, and retention overtakes it
+    interval: 1m
+    input_series:
+      - { series: 'roost_route_failing_seconds{hub="a.example",endpoint="db",partition="0"}', values: 0+60x9 }
+      - { series: 'roost_route_failing_seconds{hub="a.example",endpoint="db",partition="1"}', values: 0+0x9 }
+      - { series: 'roost_route_set_aside_total{hub="a.example",endpoint="db"}', values: 7+0x9 }
+      - { series: 'roost_route_lost_total{hub="a.example",endpoint="db"}', values: 0+0x7 5 }
+    alert_rule_test:
+      - alertname: RoostEndpointFails
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a.example, endpoint: db }
+            exp_annotations:
+              summary: "messages of a.example wait for db; `roost endpoint show` says why"
+      - { alertname: RoostMessagesSetAside, eval_time: 9m, exp_alerts: [] }
+      - alertname: RoostRoutedEventsLost
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: a.example, endpoint: db }
+            exp_annotations:
+              summary: "retention takes events of a.example before db has them"

@@ -76,3 +76,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "soon no device can be created in {{ or $labels.hub `the hub` }}: raise limits.max_identities"
+      - alert: RoostEndpointFails
+        expr: max by (hub, endpoint) (roost_route_failing_seconds) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: "messages of {{ $labels.hub }} wait for {{ $labels.endpoint }}; `roost endpoint show` says why"
+      - alert: RoostMessagesSetAside
+        expr: sum by (hub, endpoint) (increase(roost_route_set_aside_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.endpoint }} refuses messages of {{ $labels.hub }}; `roost endpoint show` lists them"
+      - alert: RoostRoutedEventsLost
+        expr: sum by (hub, endpoint) (increase(roost_route_lost_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "retention takes events of {{ $labels.hub }} before {{ $labels.endpoint }} has them"

@@ -9,6 +9,8 @@ mod completions;
 mod config;
 mod dev;
 mod device;
+mod endpoint;
+mod enrichment;
 mod export;
 mod hub;
 mod identity;
@@ -23,6 +25,7 @@ mod policy;
 mod query;
 mod rescue;
 mod restore;
+mod route;
 mod sas;
 mod simulate;
 mod twin;
@@ -74,6 +77,9 @@ enum Command {
     Method(method::MethodArgs),
     Twin(twin::TwinArgs),
     Query(query::QueryArgs),
+    Route(route::RouteArgs),
+    Endpoint(endpoint::EndpointArgs),
+    Enrichment(enrichment::EnrichmentArgs),
     Cluster(cluster::ClusterArgs),
     Backup(backup::BackupArgs),
     Restore(restore::RestoreArgs),
@@ -116,6 +122,9 @@ impl Cli {
             Command::Method(args) => block_on(args.execute()),
             Command::Twin(args) => block_on(args.execute()),
             Command::Query(args) => block_on(args.execute()),
+            Command::Route(args) => block_on(args.execute()),
+            Command::Endpoint(args) => block_on(args.execute()),
+            Command::Enrichment(args) => block_on(args.execute()),
             Command::Cluster(args) => block_on(args.execute()),
             Command::Backup(args) => block_on(args.execute()),
             Command::Restore(args) => block_on(args.execute()),

@@ -32,6 +32,7 @@ use roost_edge::{ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
 use roost_model::{HubConfiguration, Limits};
 use roost_mqtt::MqttConfig;
+use roost_sinks::RoutingConfig;
 use serde::{Deserialize, Serialize};
 
 use crate::policies::Policies;
@@ -63,6 +64,8 @@ pub(crate) struct NodeConfig {
     pub(crate) proxy: ProxyConfig,
     #[serde(default)]
     pub(crate) addresses: AddressesConfig,
+    #[serde(default)]
+    pub(crate) routing: RoutingConfig,
     #[serde(default)]
     pub(crate) sessions: Timings,
     /// Counts when the hub is created, as most of `hub`.
@@ -132,6 +135,7 @@ impl NodeConfig {
             &mut self.hub.policies_file,
             &mut self.mqtt.tunnel_socket,
             &mut self.amqp.tunnel_socket,
+            &mut self.routing.folder,
         ];
         let additional = self.tls.additional.iter_mut();
         let additional = additional.flat_map(|files| [&mut files.certificate, &mut files.key]);

@@ -166,7 +166,8 @@ fn listen(
     tokio::spawn(certificates.clone().follow(shutdown.child_token()));
     tokio::spawn(certificates::measure_hub_certificates(cluster.clone()));
     owner_socket::serve(&config.storage.dir, cluster, shutdown.child_token());
-    let hubs = Hubs::start(cluster.clone(), config.sessions.clone());
+    let sinks = Arc::new(roost_sinks::Sinks::new(config.routing.clone()));
+    let hubs = Hubs::start(cluster.clone(), config.sessions.clone(), Some(sinks));
     let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
         .behind(config.proxy.clone())
         .presenting(tls.clone());

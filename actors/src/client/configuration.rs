@@ -1,6 +1,6 @@
 //! The hub's configuration.
 
-use roost_cluster::MetaCommand;
+use roost_cluster::{MetaCommand, MetaState};
 use roost_model::{ETag, ErrorCode, HubConfiguration, Precondition};
 use serde_json::{Map, Value};
 
@@ -51,20 +51,26 @@ impl HubClient {
                 Ok(()) => return self.configuration(),
                 // A concurrent change came first: retry on top of it.
                 Err(error) if error.code() == ErrorCode::PreconditionFailed => {
-                    self.await_other_version(read).await?;
+                    let unit = self.context.hub.id();
+                    self.await_meta(|meta| {
+                        meta.units
+                            .get(&unit)
+                            .is_some_and(|hub| hub.settings.etag != read)
+                    })
+                    .await?;
                 }
                 Err(error) => return Err(error),
             }
         }
     }
 
-    /// Waits for a configuration of another version.
-    async fn await_other_version(&self, version: ETag) -> Result<(), HubError> {
+    /// Waits until this node's meta state has a change that another node has made.
+    pub(super) async fn await_meta(
+        &self,
+        has_change: impl Fn(&MetaState) -> bool,
+    ) -> Result<(), HubError> {
         let mut meta = self.context.meta.clone();
-        let changed = meta.wait_for(|meta| {
-            let hub = meta.units.get(&self.context.hub.id());
-            hub.is_some_and(|hub| hub.settings.etag != version)
-        });
+        let changed = meta.wait_for(|meta| has_change(meta));
         match tokio::time::timeout(CATCH_UP, changed).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(HubError::unavailable(

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 
-use super::{Leadership, events, partition, query, queue, readers, revocation};
+use super::{Leadership, events, partition, query, queue, readers, revocation, routing};
 
 /// The function is called before the term's first request is served, so it can subscribe to events
 /// without a gap. Its future is dropped, wherever it waits, when the term ends.
@@ -17,6 +17,8 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(queue::sweep::sweep_expired(leader)),
     |leader| Box::pin(events::retention::enforce_retention(leader)),
     |leader| Box::pin(query::indexing::build_indexes(leader)),
+    |leader| Box::pin(routing::run_lanes(leader)),
+    |leader| Box::pin(routing::save_lanes(leader)),
 ];
 
 /// The duties of one term, not yet running.

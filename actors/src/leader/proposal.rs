@@ -4,11 +4,11 @@ use roost_model::queue::Fate;
 use roost_model::{FeedbackBatch, IdentityRecord, LockToken};
 use roost_partition::{
     Attach, BuildIndex, Command, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
-    DeleteIdentity, Deleted, Detach, Detached, EnqueueMessage, Enqueued, IndexStep, LockFeedback,
-    LockMessages, Locked, Outcome, PurgeQueue, Purged, QueueOutcome, RegenerateKeys, Rejection,
-    Renew, Renewed, ReportTwin, ResubmitDeadLetter, SetCheckpoint, SettleFeedback, SettleMessage,
-    Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity,
-    UpdateTwin, Updated,
+    DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EnqueueMessage, Enqueued, IndexStep,
+    LockFeedback, LockMessages, Locked, Outcome, PurgeQueue, Purged, QueueOutcome, RegenerateKeys,
+    Rejection, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SetCheckpoint,
+    SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed,
+    TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
 };
 
 use super::Leadership;
@@ -48,6 +48,8 @@ proposals! {
     Renew -> Renewed, Outcome::Renewed(it) => it;
     SetCheckpoint -> roost_partition::Checkpoint, Outcome::Checkpointed(it) => it;
     DeleteCheckpoint -> (), Outcome::CheckpointDeleted => ();
+    SaveLane -> (), Outcome::LaneSaved => ();
+    DeleteLane -> (), Outcome::LaneSaved => ();
     TrimEvents -> Trimmed, Outcome::Trimmed(it) => it;
     UpdateTwin -> Box<TwinUpdated>, Outcome::TwinUpdated(it) => it;
     ReportTwin -> u64, Outcome::TwinReported(it) => it;

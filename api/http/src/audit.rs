@@ -86,6 +86,7 @@ fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'
         ("POST", "/admin/addresses/spread") => "spread addresses",
         ("PUT", "/admin/hub/certificate") => "put hub certificate",
         ("DELETE", "/admin/hub/certificate") => "delete hub certificate",
+        ("PUT", "/admin/routing") => "change routing",
         ("PATCH", "/admin/hub") => "change settings",
         ("GET", "/admin/policies/{name}") => "read policy keys",
         ("PUT", "/admin/policies/{name}") => "put policy",

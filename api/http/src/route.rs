@@ -26,6 +26,9 @@ mod keys;
 pub(crate) mod method;
 mod module;
 mod policy;
+mod route_test;
+mod routing;
+mod routing_health;
 mod statistics;
 mod telemetry;
 mod transfer;
@@ -234,6 +237,11 @@ routes! {
     GET    "/admin/hub/certificate"                    Owner          => hub_certificate::get,
     PUT    "/admin/hub/certificate"                    Owner          => hub_certificate::put,
     DELETE "/admin/hub/certificate"                    Owner          => hub_certificate::delete,
+    GET    "/admin/routing"                            Owner          => routing::get,
+    PUT    "/admin/routing"                            Owner          => routing::put,
+    GET    "/admin/routing/health"                     Owner          => routing_health::get,
+    POST   "/admin/routing/routes/$testnew"            Owner          => route_test::one,
+    POST   "/admin/routing/routes/$testall"            Owner          => route_test::all,
     GET    "/admin/policies"                           Owner          => policy::list,
     GET    "/admin/policies/{name}"                    Owner          => policy::get,
     PUT    "/admin/policies/{name}"                    Owner          => policy::put,

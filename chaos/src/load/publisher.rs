@@ -56,6 +56,8 @@ pub(crate) struct Publisher {
     turn: usize,
     topic: String,
     window: usize,
+    /// Makes a message of its number and its connection's.
+    payload: fn(u64, usize) -> String,
     journal: Journal,
     progress: Arc<Progress>,
 }
@@ -79,6 +81,7 @@ impl Publisher {
             turn: 0,
             topic: device.topic(&[]),
             window,
+            payload,
             journal: Journal::new(device.identity.device.clone()),
             progress: Arc::default(),
         }
@@ -88,6 +91,15 @@ impl Publisher {
     pub(crate) fn among(mut self, flow: &Arc<Flow>) -> Self {
         self.journal.flow = Arc::clone(flow);
         self
+    }
+
+    /// With another topic and other messages than a [`Reading`](super::Reading) understands.
+    pub(crate) fn sending(self, topic: String, payload: fn(u64, usize) -> String) -> Self {
+        Self {
+            topic,
+            payload,
+            ..self
+        }
     }
 
     /// The node that it connects to first.
@@ -169,7 +181,7 @@ impl Publisher {
                 }
                 () = turns.next(), if waiting.len() < turns.window(self.window) => {
                     if let Some((number, connection)) = self.journal.sends() {
-                        let payload = payload(number, connection);
+                        let payload = (self.payload)(number, connection);
                         let ack = client.publish(&self.topic, payload.as_bytes(), QoS::AtLeastOnce);
                         waiting.push_back(ack.await?);
                     }

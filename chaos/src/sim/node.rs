@@ -417,7 +417,7 @@ async fn start(
     let transport = Arc::new(network.bind(node));
     let cluster =
         Cluster::launch_on(storage, plan.config, transport, Arc::new(clock), plan.unit).await?;
-    let hubs = Hubs::start(cluster, plan.timings);
+    let hubs = Hubs::start(cluster, plan.timings, None);
     let system = hubs.first();
     let edge = Edge::for_hubs(&hubs, plan.hub);
     let offered = Services {

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
+use roost_model::routing::HubRouting;
 use roost_model::{ETag, HubConfiguration, Level, NodeId, SharedAccessPolicy, Timestamp, UnitId};
 
 use super::access::AccessCommand;
@@ -73,6 +75,8 @@ pub enum MetaCommand {
     Placement(PlacementCommand),
     /// Changes an address of a hub.
     Address(IpAddr, AddressCommand),
+    /// Replaces a hub's routing by its next version, which the proposer has checked. Known since level 5.
+    SetRouting(UnitId, Arc<HubRouting>),
 }
 
 /// A change of where hubs live.
@@ -117,6 +121,7 @@ impl MetaCommand {
             | MetaCommand::SetClusterKey(_)
             | MetaCommand::SetCertificate(..) => Level::HUBS,
             MetaCommand::Placement(_) | MetaCommand::Address(..) => Level::MOVES,
+            MetaCommand::SetRouting(..) => Level::ROUTES,
             _ => Level::FIRST,
         }
     }

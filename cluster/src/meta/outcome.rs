@@ -156,4 +156,7 @@ pub enum MetaRejection {
         "{0} is an address of the hub and must stay among its aliases; `roost hub address remove` takes it away"
     )]
     AddressIsAlias(IpAddr),
+    /// The routing of all hubs together would be too large.
+    #[error("the routing of a cluster's hubs takes at most {0} bytes together")]
+    TooMuchRouting(usize),
 }

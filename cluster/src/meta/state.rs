@@ -4,12 +4,15 @@ mod addresses;
 mod hubs;
 mod layout;
 mod moves;
+mod routing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
+use roost_model::routing::HubRouting;
 use roost_model::{Level, NodeId, PartitionId, SharedAccessPolicy, Timestamp, UnitId};
 
 use super::command::{MetaCommand, NewUnit};
@@ -48,6 +51,8 @@ pub struct MetaState {
     pub usage: Usage,
     /// The addresses of all hubs.
     pub addresses: BTreeMap<IpAddr, AddressRecord>,
+    /// The routing of the hubs that ever had one.
+    pub routing: BTreeMap<UnitId, Arc<HubRouting>>,
 }
 
 /// One node of the cluster.
@@ -146,6 +151,7 @@ impl MetaState {
             MetaCommand::SetCertificate(unit, own) => return self.set_certificate(unit, own),
             MetaCommand::Placement(change) => return self.change_placement(change),
             MetaCommand::Address(ip, change) => return self.change_address(ip, change),
+            MetaCommand::SetRouting(unit, routing) => return self.set_routing(unit, routing),
         }
         Ok(MetaOutcome::Done)
     }

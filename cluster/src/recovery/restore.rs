@@ -101,6 +101,9 @@ impl Restore {
             })?;
             let id = state.last_unit;
             state.try_apply(MetaCommand::SetCertificate(id, hub.certificate))?;
+            state
+                .routing
+                .extend(hub.routing.map(|routing| (id, routing)));
             for (number, partition) in (0..).zip(partitions.as_ref()) {
                 partition.finish_restore(
                     &self.founding.state,

@@ -11,6 +11,7 @@ use roost_edge::{ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
 use roost_model::{ByteSize, HubName, Level, Limits};
 use roost_mqtt::MqttConfig;
+use roost_sinks::RoutingConfig;
 
 use super::nodes::{AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT};
 use super::rsa::RsaCertificate;
@@ -58,7 +59,8 @@ pub(super) fn prepare(
     }
     let policies_file = directory.join("policies.toml");
     let policies = Policies::load_or_generate(&policies_file)?;
-    let peers = peers(nodes);
+    let (peers, routed) = (peers(nodes), directory.join("routed"));
+    files::create_folder(&routed)?;
     let hub = hub(settings, &names, policies_file)?;
     for node in nodes {
         let id = u64::from(node.id);
@@ -100,6 +102,10 @@ pub(super) fn prepare(
             },
             proxy: ProxyConfig::default(),
             addresses: Default::default(),
+            routing: RoutingConfig {
+                folder: Some(routed.clone()),
+                ..RoutingConfig::default()
+            },
             sessions: Timings::default(),
             limits: Limits::default(),
             log: LogConfig::default(),

@@ -14,6 +14,7 @@ use std::fmt;
 /// | 2 | the meta state holds the level; entries of partitions carry it as their version; numbers of events may have gaps |
 /// | 3 | further hubs, their certificates, and the cluster key |
 /// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
+/// | 5 | routes, and the places of their endpoints in each partition |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -28,8 +29,10 @@ impl Level {
     pub const HUBS: Self = Self(3);
     /// The first level with hubs that move, and have addresses.
     pub const MOVES: Self = Self(4);
+    /// The first level with routes.
+    pub const ROUTES: Self = Self(5);
     /// The highest that this release knows.
-    pub const NEWEST: Self = Self::MOVES;
+    pub const NEWEST: Self = Self::ROUTES;
 }
 
 impl Default for Level {

@@ -17,6 +17,7 @@
 //! | [`x509`], [`grant`] | client certificates, the authorities behind them, and a session's authorization |
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
+//! | [`routing`] | routes, endpoints and the language of their conditions |
 //! | [`partition_hash`] | which partition a device lives in |
 //! | [`error_code`], [`limits`] | the numbers of the service contract |
 //! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
@@ -47,6 +48,7 @@ pub mod permission;
 pub mod policy;
 pub mod query;
 pub mod queue;
+pub mod routing;
 pub mod sas;
 pub mod sequence;
 pub mod text;

@@ -153,6 +153,27 @@ pub const MAX_QUERY_GROUP_BYTES: usize = 8 * 1024 * 1024;
 /// Bytes of a path that is indexed.
 pub const MAX_INDEX_PATH_BYTES: usize = 512;
 
+/// Endpoints of a hub's routing; IoT Hub has 10.
+pub const MAX_ENDPOINTS: usize = 100;
+/// Routes of a hub, besides the fallback.
+pub const MAX_ROUTES: usize = 100;
+/// Enrichments of a hub.
+pub const MAX_ENRICHMENTS: usize = 10;
+/// The name of an endpoint or a route, and the key of an enrichment.
+pub const MAX_ROUTING_NAME_CHARS: usize = 64;
+/// A hub's routing as it is stored, certificates included.
+pub const MAX_ROUTING_BYTES: usize = 256 * 1024;
+/// The text of a route's condition.
+pub const MAX_CONDITION_BYTES: usize = 4096;
+/// Brackets, calls and signs inside each other.
+pub const MAX_CONDITION_DEPTH: usize = 32;
+/// A text that a condition puts together; a longer one is undefined.
+pub const MAX_CONDITION_TEXT_BYTES: usize = 256 * 1024;
+/// Messages that were set aside and are listed, for each endpoint and partition.
+pub const MAX_SET_ASIDE: usize = 50;
+/// The reason for which an endpoint has failed or refused a message; more is cut off.
+pub const MAX_FAILURE_REASON_CHARS: usize = 400;
+
 /// A limit that can't be kept.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{name} must be from {min} to {max}, not {value}")]

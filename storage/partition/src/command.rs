@@ -8,8 +8,8 @@ use roost_model::{CodecError, Level, Timestamp, codec};
 use crate::hub_events::HubEvents;
 use crate::op::{
     self, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint, DeleteIdentity,
-    Detach, PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SetCheckpoint, Subscribe,
-    TrimEvents, UpdateIdentity, UpdateTwin,
+    DeleteLane, Detach, PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SaveLane,
+    SetCheckpoint, Subscribe, TrimEvents, UpdateIdentity, UpdateTwin,
 };
 
 /// One entry's commands, and the moment at which the leader proposed them.
@@ -60,6 +60,10 @@ pub enum Command {
     BuildIndex(Box<BuildIndex>),
     /// Lets a session rest on a newer credential.
     Renew(Box<Renew>),
+    /// Remembers how far an endpoint of the hub's routes has come.
+    SaveLane(Box<SaveLane>),
+    /// Forgets it.
+    DeleteLane(DeleteLane),
 }
 
 impl Envelope {
@@ -103,6 +107,7 @@ impl Command {
                 Self::Attach(op) => op.will.as_ref().map_or(0, |will| will.0.size()),
                 Self::UpdateTwin(op) => op.size_hint(),
                 Self::PutIdentity(op) => op.size_hint(),
+                Self::SaveLane(op) => op.size_hint(),
                 Self::ReportTwin(op) => op.patch.encoded_len(),
                 Self::Queue(QueueCommand::Enqueue(op)) => op.content_len(),
                 _ => 0,
@@ -137,6 +142,8 @@ from_operation! {
     PutIdentity in Box,
     RegenerateKeys in Box,
     Renew in Box,
+    SaveLane in Box,
+    DeleteLane,
 }
 
 macro_rules! from_queue_operation {

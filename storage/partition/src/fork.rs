@@ -17,10 +17,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
-use roost_model::{BatchHeader, DetachReason, PartitionId, SequenceNumber, Timestamp, Twin};
+use roost_model::{BatchHeader, DetachReason, ETag, PartitionId, SequenceNumber, Timestamp, Twin};
 
 use crate::error::PartitionError;
 use crate::position::Position;
+use crate::table::lane::{self, StoredLane};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
@@ -75,6 +76,7 @@ pub fn fork(
     let mut row = PartitionRow::read(&rows, id)?;
     let mut batch = Batch::default();
     let next = SequenceNumber(PARTITION_JUMP.raise(row.next.get(), at));
+    carry_lanes_over(&rows, &row, next, at, &mut batch)?;
     skip_event_numbers(&rows, &mut row, next, &mut batch);
     for counter in [&mut row.last_etag.0, &mut row.last_epoch.0] {
         *counter = PARTITION_JUMP.raise(*counter, at);
@@ -124,6 +126,30 @@ fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError>
         let mut batch = Batch::default();
         batch.put(TWIN, &rows.prefix.key(&tail), &raised);
         rows.store.write(batch)?;
+    }
+    Ok(())
+}
+
+/// Lanes with nothing left to read jump to `next`, so that skipped numbers count neither as waiting nor as lost.
+fn carry_lanes_over(
+    rows: &Rows,
+    row: &PartitionRow,
+    next: SequenceNumber,
+    at: Timestamp,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    for mut lane in StoredLane::all(rows)? {
+        // The copy of the routing may be older than that of the partition.
+        lane.routing = ETag::default();
+        lane.record.skip_to(row.begin, at);
+        if lane.record.next >= row.next {
+            lane.record.next = next;
+        }
+        batch.put(
+            PARTITION,
+            &rows.prefix.key(&lane::tail(lane.id)),
+            &lane.encode(),
+        );
     }
     Ok(())
 }

@@ -75,12 +75,12 @@ pub use import::Import;
 pub use index::IndexPath;
 pub use op::{
     AppendEvents, Appended, Attach, Attached, BuildIndex, CreateIdentity, DeleteCheckpoint,
-    DeleteDeadLetters, DeleteIdentity, Deleted, Detach, Detached, EdgeKeys, EnqueueMessage,
-    Enqueued, Hold, ImportedTwin, IndexStep, LockFeedback, LockMessages, Locked, NewIdentity,
-    PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome, RegenerateKeys,
-    RegistryLimits, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SetCheckpoint, SettleFeedback,
-    SettleMessage, Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated,
-    UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    DeleteDeadLetters, DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EdgeKeys,
+    EnqueueMessage, Enqueued, Hold, ImportedTwin, IndexStep, LockFeedback, LockMessages, Locked,
+    NewIdentity, PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome,
+    RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane,
+    SetCheckpoint, SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept,
+    TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;
@@ -100,6 +100,7 @@ pub use roost_model::DetachReason;
 pub use session::{EndedSession, SessionState};
 pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
 pub use table::checkpoint::Checkpoint;
+pub use table::lane::StoredLane;
 pub use table::{META_TABLE, tables};
 pub use unit::{destroy_unit, stored_units};
 pub use will::Will;

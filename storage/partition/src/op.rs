@@ -17,6 +17,7 @@ mod queue;
 mod regenerate_keys;
 mod renew;
 mod report_twin;
+mod save_lane;
 mod scopes;
 mod set_checkpoint;
 mod subscribe;
@@ -44,6 +45,7 @@ pub use queue::{
 pub use regenerate_keys::{RegenerateKeys, WhichKey};
 pub use renew::{Renew, Renewed};
 pub use report_twin::ReportTwin;
+pub use save_lane::{DeleteLane, SaveLane};
 pub use set_checkpoint::SetCheckpoint;
 pub use subscribe::{Subscribe, Subscribed};
 pub use trim_events::{TrimEvents, Trimmed};

@@ -46,6 +46,8 @@ pub enum Outcome {
     IndexStep(IndexStep),
     /// Of `Renew`.
     Renewed(Renewed),
+    /// Of `SaveLane` and `DeleteLane`.
+    LaneSaved,
     /// The command was refused and changed nothing.
     Rejected(Rejection),
     /// The entry had been applied before.

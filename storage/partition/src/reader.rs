@@ -9,6 +9,7 @@ mod events;
 mod feedback;
 mod identities;
 mod imports;
+mod lanes;
 mod queues;
 mod registry_view;
 mod sessions;

@@ -7,6 +7,7 @@
 //!  0  partition   0                             PartitionRow
 //!                 1                             membership
 //!                 2, sequence number u64 BE     Mark
+//!                 3, lane u64 BE                StoredLane
 //!  0  partition   (no copy, no tail)            pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
@@ -30,6 +31,7 @@ pub(crate) mod checkpoint;
 pub(crate) mod event;
 pub(crate) mod feedback;
 pub(crate) mod identity;
+pub(crate) mod lane;
 pub(crate) mod mark;
 pub(crate) mod membership;
 pub(crate) mod partition_row;

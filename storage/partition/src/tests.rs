@@ -11,6 +11,7 @@ mod hub_events;
 mod index_waiters;
 mod indexes;
 mod keys;
+mod lanes;
 mod lifecycle;
 mod queries;
 mod queues;

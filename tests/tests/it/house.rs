@@ -31,10 +31,11 @@ const FLOORS: &[(&str, u8)] = &[
     ("roost-mqtt", 6),
     ("roost-amqp", 6),
     ("roost-http", 6),
-    ("roost-node", 7),
-    ("roost-chaos", 8),
-    ("roost-tests", 9),
-    ("roost-benches", 9),
+    ("roost-sinks", 7),
+    ("roost-node", 8),
+    ("roost-chaos", 9),
+    ("roost-tests", 10),
+    ("roost-benches", 10),
 ];
 
 /// The tools of the command line and of the consumers; a library of the hub has no use for them.
@@ -46,7 +47,7 @@ const FRAMEWORKS: &[(&str, &[&str])] = &[
     ("openraft", &["roost-cluster"]),
     (
         "tokio-rustls",
-        &["roost-cluster", "roost-mqtt", "roost-amqp"],
+        &["roost-cluster", "roost-mqtt", "roost-amqp", "roost-sinks"],
     ),
     ("ractor*", &["roost-actors"]),
     ("ntex*", &["roost-mqtt"]),
@@ -54,7 +55,21 @@ const FRAMEWORKS: &[(&str, &[&str])] = &[
     ("utoipa*", &["roost-http"]),
     ("clap*", TOOLS),
     ("figment", TOOLS),
-    ("reqwest", TOOLS),
+    (
+        "reqwest",
+        &[
+            "roost-sinks",
+            "roost-node",
+            "roost-chaos",
+            "roost-tests",
+            "roost-benches",
+        ],
+    ),
+    ("async-nats", &["roost-sinks"]),
+    ("fe2o3*", &["roost-sinks"]),
+    ("krafka", &["roost-sinks"]),
+    ("object_store", &["roost-sinks"]),
+    ("tokio-postgres*", &["roost-sinks"]),
 ];
 
 /// Lines of one source file, inline tests not counted.

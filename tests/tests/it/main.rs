@@ -21,6 +21,7 @@ mod package;
 mod queries;
 mod registry;
 mod released;
+mod routes;
 mod sdk;
 mod security;
 mod setup;

@@ -18,6 +18,7 @@ fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_th
                     .iter()
                     .any(|start| route.template.starts_with(start))
             }
+            _ if route.template.contains("/$test") => false,
             Access::RegistryWrite | Access::ModulesWrite | Access::Owner | Access::Operator => true,
             Access::ServiceConnect => route.template.ends_with("/consumerGroups/{cg}"),
             _ => false,

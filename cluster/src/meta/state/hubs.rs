@@ -149,6 +149,7 @@ impl MetaState {
         }
         self.units.remove(&unit);
         self.certificates.remove(&unit);
+        self.routing.remove(&unit);
         self.homes.remove(&unit);
         self.usage.weights.remove(&unit);
         self.moving.take_if(|moving| moving.unit == unit);

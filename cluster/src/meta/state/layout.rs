@@ -34,6 +34,9 @@ impl Encode for MetaState {
             self.usage.encode(encoder)?;
             self.addresses.encode(encoder)?;
         }
+        if self.level >= Level::ROUTES {
+            self.routing.encode(encoder)?;
+        }
         Ok(())
     }
 }
@@ -54,6 +57,7 @@ impl Decode<Version> for MetaState {
             moving: decode_since(Level::MOVES, decoder)?,
             usage: decode_since(Level::MOVES, decoder)?,
             addresses: decode_since(Level::MOVES, decoder)?,
+            routing: decode_since(Level::ROUTES, decoder)?,
         })
     }
 }

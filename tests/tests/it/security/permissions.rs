@@ -84,6 +84,11 @@ PUT    /admin/hub/certificate                                          O
 DELETE /admin/hub/certificate                                          O
 GET    /admin/hub                                                      O
 PATCH  /admin/hub                                                      O
+GET    /admin/routing                                                  O
+PUT    /admin/routing                                                  O
+GET    /admin/routing/health                                           O
+POST   /admin/routing/routes/$testnew                                  O
+POST   /admin/routing/routes/$testall                                  O
 GET    /admin/policies                                                 O
 GET    /admin/policies/{name}                                          O
 PUT    /admin/policies/{name}                                          O

@@ -1,0 +1,122 @@
+//! The hub's routing, and the health of its endpoints.
+
+use std::sync::Arc;
+
+use futures::future::try_join_all;
+use roost_cluster::MetaCommand;
+use roost_model::routing::{EndpointKind, Health, HubRouting, InvalidRouting, Routing};
+use roost_model::{ErrorCode, Level, Precondition};
+
+use super::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::routing::{LaneReport, ReadLanes};
+
+/// How one endpoint fares.
+#[derive(Debug, Clone)]
+pub struct EndpointHealth {
+    pub name: String,
+    pub kind: EndpointKind,
+    pub is_paused: bool,
+    pub health: Health,
+    /// By partition; empty if no enabled route leads to the endpoint.
+    pub lanes: Vec<LaneReport>,
+}
+
+impl HubClient {
+    /// The routing with its version.
+    pub fn routing(&self) -> Arc<HubRouting> {
+        self.context.routing().unwrap_or_default()
+    }
+
+    /// Replaces the routing. Every partition's leader goes by the new one when this returns.
+    ///
+    /// # Errors
+    /// 400004 with the document's first fault, 409000 before the cluster's upgrade is finished, 412001 when the
+    /// precondition fails. 503001 when the change was made, or may have been, and a partition has no leader.
+    pub async fn set_routing(
+        &self,
+        document: Routing,
+        precondition: Precondition,
+    ) -> Result<Arc<HubRouting>, HubError> {
+        let upgraded = self.context.cluster.require_level(Level::ROUTES).await;
+        upgraded.map_err(|error| HubError::new(ErrorCode::GenericConflict, error.to_string()))?;
+        loop {
+            let stored = self.routing();
+            if !precondition.allows(Some(stored.etag)) {
+                let reason = "the routing has changed since it was read";
+                return Err(HubError::new(ErrorCode::PreconditionFailed, reason));
+            }
+            let revised = stored.revise(document.clone(), self.context.cluster.clock().now());
+            let revised = revised
+                .and_then(|revised| {
+                    self.check_endpoints(&revised.document)
+                        .map(|()| Arc::new(revised))
+                })
+                .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+            match self
+                .revise(MetaCommand::SetRouting(
+                    self.context.hub.id(),
+                    Arc::clone(&revised),
+                ))
+                .await
+            {
+                Ok(()) => return Ok(revised),
+                // A concurrent change came first: retry on top of it.
+                Err(error) if error.code() == ErrorCode::PreconditionFailed => {
+                    let unit = self.context.hub.id();
+                    self.await_meta(|meta| {
+                        meta.routing
+                            .get(&unit)
+                            .is_some_and(|now| now.etag != stored.etag)
+                    })
+                    .await?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// The health of all endpoints, from the leaders of all partitions.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn routing_health(&self) -> Result<Vec<EndpointHealth>, HubError> {
+        let routing = self.routing();
+        let routed: Vec<_> = routing.routed_endpoints().collect();
+        let partitions = self.all_partitions().filter(|_| !routed.is_empty());
+        let reports =
+            try_join_all(partitions.map(|partition| self.ask(partition, ReadLanes))).await?;
+        let now = self.context.cluster.clock().now();
+        let all = routing.document.endpoints.iter().map(|(kind, endpoint)| {
+            let start = routed.iter().find(|(.., one)| one.name == endpoint.name);
+            let lanes: Vec<LaneReport> = start.map_or_else(Vec::new, |(start, ..)| {
+                let own = |lanes: &Vec<LaneReport>| {
+                    lanes.iter().find(|lane| lane.id == start.id).cloned()
+                };
+                reports
+                    .iter()
+                    .map(|lanes| own(lanes).unwrap_or_default())
+                    .collect()
+            });
+            let records: Vec<_> = lanes.iter().map(|lane| &lane.record).collect();
+            EndpointHealth {
+                name: endpoint.name.clone(),
+                kind,
+                is_paused: endpoint.is_paused == Some(true),
+                health: Health::of(&records, now),
+                lanes,
+            }
+        });
+        Ok(all.collect())
+    }
+
+    fn check_endpoints(&self, document: &Routing) -> Result<(), InvalidRouting> {
+        document.endpoints.iter().try_for_each(|(kind, endpoint)| {
+            let checked = match &self.context.node.connector {
+                Some(connector) => connector.check(kind, endpoint),
+                None => Err("this node delivers no routes".to_owned()),
+            };
+            checked.map_err(InvalidRouting::about("endpoint", &endpoint.name))
+        })
+    }
+}

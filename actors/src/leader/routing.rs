@@ -1,0 +1,189 @@
+//! The router: one lane for each endpoint, which reads the partition's own events behind its place.
+//!
+//! ```text
+//!  apply ─► events ─► page ─► conditions, enrichments ─► sink ─► place in the lane table
+//!                                                                  │ once a second
+//!  the next leader ◄── the lane's row ◄── log ◄────────────────────┘
+//! ```
+//!
+//! Nothing here stands in the way of an acknowledgement. After a leader's death up to a second is sent again.
+
+mod files;
+mod lane;
+mod pages;
+mod table;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_cluster::blocking;
+use roost_model::routing::{Failure, FailureKind, HubRouting, LaneId, LaneRecord, LaneStart};
+use roost_model::{HubName, SequenceNumber, Timestamp};
+use roost_partition::{DeleteLane, PartitionError, Reader, SaveLane, StoredLane};
+use tokio::task::JoinSet;
+
+use super::{Leadership, ServeAtLeader};
+use crate::node::sink::Destination;
+use crate::wire::error::{Refused, damaged};
+use crate::wire::request::Answer;
+use crate::wire::routing::{LaneReport, ReadLanes};
+use lane::Lane;
+pub(super) use table::LaneTable;
+
+/// Between two saves of the lanes' places, and two attempts to start lanes.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Duty: runs the lanes of the hub's routing, and starts them anew when that changes.
+pub(super) async fn run_lanes(leadership: Leadership) {
+    let context = &leadership.context;
+    let current = || context.routing().zip(context.hub.name());
+    let mut meta = context.meta.clone();
+    loop {
+        let (running, mut lanes) = (current(), JoinSet::new());
+        if let Some((routing, hub)) = &running
+            && let Err(refused) = start_lanes(&leadership, routing, hub, &mut lanes).await
+        {
+            tracing::debug!(partition = %leadership.partition(), ?refused, "lanes cannot start yet");
+            lanes.shutdown().await;
+            tokio::time::sleep(INTERVAL).await;
+            continue;
+        }
+        while current() == running {
+            if meta.changed().await.is_err() {
+                return;
+            }
+        }
+        lanes.shutdown().await;
+    }
+}
+
+async fn start_lanes(
+    leadership: &Leadership,
+    routing: &HubRouting,
+    hub: &HubName,
+    lanes: &mut JoinSet<()>,
+) -> Result<(), Refused> {
+    // The rows then show every seal of earlier terms.
+    leadership.barrier().await?;
+    let stored = leadership.reader().lanes().map_err(damaged)?;
+    if stored.iter().any(|lane| lane.routing > routing.etag) {
+        return Err(Refused::Unknown);
+    }
+    let wanted: BTreeSet<LaneId> = routing
+        .routed_endpoints()
+        .map(|(start, ..)| start.id)
+        .collect();
+    let table = &leadership.state.lanes;
+    table.retain(&wanted);
+    for lane in stored.iter().filter(|lane| !wanted.contains(&lane.id)) {
+        leadership.propose(DeleteLane(lane.id)).await?;
+    }
+    for (start, kind, endpoint) in routing.routed_endpoints() {
+        let record = stored_or_first_record(leadership, start, &stored).await?;
+        table.admit(StoredLane {
+            id: start.id,
+            routing: routing.etag,
+            record,
+        });
+        let destination = Destination {
+            hub: hub.clone(),
+            partition: leadership.partition(),
+            kind,
+            endpoint: endpoint.clone(),
+            file_name: String::new(),
+        };
+        lanes.spawn(Lane::new(leadership.clone(), start.id, routing, destination).run());
+    }
+    Ok(())
+}
+
+async fn stored_or_first_record(
+    leadership: &Leadership,
+    start: LaneStart,
+    stored: &[StoredLane],
+) -> Result<LaneRecord, Refused> {
+    if let Some(lane) = stored.iter().find(|lane| lane.id == start.id) {
+        return Ok(lane.record.clone());
+    }
+    let first = read(leadership, move |reader| {
+        reader.sequence_at_or_after(start.from)
+    });
+    Ok(LaneRecord {
+        next: first.await.map_err(|_| Refused::Unknown)?,
+        ..LaneRecord::default()
+    })
+}
+
+/// Duty: proposes the lanes that have changed, together and at most once a second.
+pub(super) async fn save_lanes(leadership: Leadership) {
+    let table = &leadership.state.lanes;
+    loop {
+        let saves = table.take_changed().await.into_iter().map(async |lane| {
+            let id = lane.id;
+            if leadership.propose(SaveLane(lane)).await.is_err() {
+                table.update(id, |_| ());
+            }
+        });
+        join_all(saves).await;
+        tokio::time::sleep(INTERVAL).await;
+        table.newest_page.lock().await.take();
+    }
+}
+
+impl ServeAtLeader for ReadLanes {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let routing = leadership.context.routing().unwrap_or_default();
+        // Lanes that have only just been made, or whose term has only just begun, are not in memory yet.
+        let mut known = leadership.state.lanes.all();
+        known.extend(leadership.reader().lanes().map_err(damaged)?);
+        let mut reports = Vec::new();
+        for (start, ..) in routing.routed_endpoints() {
+            let record = stored_or_first_record(leadership, start, &known).await?;
+            let oldest = first_event(leadership, record.next).await;
+            reports.push(LaneReport {
+                id: start.id,
+                backlog: backlog(leadership, record.next),
+                waiting_since: oldest.ok().flatten().map(|(_, enqueued_at)| enqueued_at),
+                record,
+            });
+        }
+        Ok(reports)
+    }
+}
+
+fn backlog(leadership: &Leadership, place: SequenceNumber) -> u64 {
+    let bounds = leadership.reader().bounds();
+    bounds
+        .next
+        .get()
+        .saturating_sub(place.max(bounds.begin).get())
+}
+
+/// The number and time of the first event at or behind a place.
+async fn first_event(
+    leadership: &Leadership,
+    from: SequenceNumber,
+) -> Result<Option<(SequenceNumber, Timestamp)>, Failure> {
+    let batches = read(leadership, move |reader| reader.events(from, 1, 1)).await?;
+    let header = batches.first().map(|batch| batch.header);
+    Ok(header.map(|header| (header.base_sequence, header.enqueued_at)))
+}
+
+/// Works on the partition's tables on a blocking thread.
+async fn read<T: Send + 'static>(
+    leadership: &Leadership,
+    work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
+) -> Result<T, Failure> {
+    let reader = leadership.reader().clone();
+    let done = blocking::run(move || work(&reader)).await;
+    done.map_err(unreadable)?.map_err(unreadable)
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Failure {
+    Failure::new(
+        FailureKind::InternalError,
+        format!("the partition cannot be read: {error}"),
+    )
+}

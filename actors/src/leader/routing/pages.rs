@@ -1,0 +1,137 @@
+//! Reads events page by page, and selects those of one endpoint.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::ops::Range;
+use std::sync::Arc;
+
+use roost_model::routing::{Failure, Message, RoutedMessage, Selector, twin_for_conditions};
+use roost_model::{PartitionId, SequenceNumber, StoredBatch};
+use roost_partition::{PartitionError, Reader};
+use serde_json::Value as Json;
+
+use super::{backlog, read, unreadable};
+use crate::leader::Leadership;
+
+/// A page ends with the batch that reaches one of these.
+const PAGE_EVENTS: usize = 4096;
+const PAGE_BYTES: usize = 512 << 10;
+/// Twins that are kept while one page is evaluated.
+const CACHED_TWINS: usize = 64;
+
+/// Decoded events. Lanes that share a page share its parsed bodies.
+#[derive(Debug)]
+pub(super) struct Page {
+    /// It begins later than was asked for if retention has been there.
+    covers: Range<SequenceNumber>,
+    messages: Vec<Arc<Message>>,
+}
+
+/// The messages of a page that one endpoint gets.
+#[derive(Debug, Default)]
+pub(super) struct Selection {
+    pub(super) covers: Range<SequenceNumber>,
+    pub(super) messages: Vec<RoutedMessage>,
+    /// How often a condition was undefined, and the first route and message of which that is so.
+    pub(super) undefined: u64,
+    pub(super) first_undefined: Option<(String, String)>,
+}
+
+/// Selects from the first page of `wanted`.
+pub(super) async fn select(
+    leadership: &Leadership,
+    selector: &Arc<Selector>,
+    wanted: Range<SequenceNumber>,
+) -> Result<Selection, Failure> {
+    let page = page_at(leadership, wanted.start).await?;
+    let selector = Arc::clone(selector);
+    read(leadership, move |reader| {
+        page.select(&selector, wanted, reader)
+    })
+    .await
+}
+
+async fn page_at(leadership: &Leadership, from: SequenceNumber) -> Result<Arc<Page>, Failure> {
+    if backlog(leadership, from) > PAGE_EVENTS as u64 {
+        return Page::read(leadership, from).await;
+    }
+    let mut newest = leadership.state.lanes.newest_page.lock().await;
+    match newest.as_ref().filter(|page| page.covers.contains(&from)) {
+        Some(page) => Ok(Arc::clone(page)),
+        None => Ok(Arc::clone(
+            newest.insert(Page::read(leadership, from).await?),
+        )),
+    }
+}
+
+impl Page {
+    async fn read(leadership: &Leadership, from: SequenceNumber) -> Result<Arc<Page>, Failure> {
+        let partition = leadership.partition();
+        let page = read(leadership, move |reader| {
+            let end = reader.bounds().next;
+            let batches = reader.events(from, PAGE_EVENTS, PAGE_BYTES)?;
+            // Without batches there are only numbers that a restore has skipped.
+            let first = batches
+                .first()
+                .map_or(end, |batch| batch.header.base_sequence);
+            let end = batches
+                .last()
+                .map_or(end, |batch| batch.header.next_sequence());
+            let begin = reader.bounds().begin.min(first).max(from);
+            Ok(decode(partition, &batches).map(|messages| Page {
+                covers: begin..end.max(begin),
+                messages,
+            }))
+        });
+        page.await?.map(Arc::new)
+    }
+
+    fn select(
+        &self,
+        selector: &Selector,
+        wanted: Range<SequenceNumber>,
+        reader: &Reader,
+    ) -> Result<Selection, PartitionError> {
+        let mut selection = Selection {
+            covers: self.covers.start.max(wanted.start)..self.covers.end.min(wanted.end),
+            ..Selection::default()
+        };
+        let (reads_twin, mut twins) = (selector.reads_twin(), HashMap::new());
+        for message in self
+            .messages
+            .iter()
+            .filter(|one| wanted.contains(&one.sequence))
+        {
+            if twins.len() > CACHED_TWINS {
+                twins.clear();
+            }
+            let twin = match reads_twin.then(|| twins.entry(&message.sender)) {
+                None => &Json::Null,
+                Some(Entry::Occupied(known)) => &*known.into_mut(),
+                Some(Entry::Vacant(free)) => {
+                    &*free.insert(twin_for_conditions(reader.twin(&message.sender)?.view()))
+                }
+            };
+            let selected = selector.select(message, twin, |route| {
+                selection.undefined += 1;
+                selection
+                    .first_undefined
+                    .get_or_insert_with(|| (route.to_owned(), message.id()));
+            });
+            selection.messages.extend(selected);
+        }
+        Ok(selection)
+    }
+}
+
+fn decode(partition: PartitionId, batches: &[StoredBatch]) -> Result<Vec<Arc<Message>>, Failure> {
+    let mut messages = Vec::new();
+    for batch in batches {
+        for record in batch {
+            let (sequence, record) = record.map_err(unreadable)?;
+            let message = Message::decode(partition, sequence, batch.header.enqueued_at, &record);
+            messages.push(Arc::new(message.map_err(unreadable)?));
+        }
+    }
+    Ok(messages)
+}

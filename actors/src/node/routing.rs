@@ -1,0 +1,93 @@
+//! The metrics of lanes.
+
+use std::time::Duration;
+
+use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
+use roost_model::PartitionId;
+
+const DELIVERED: &str = "roost_route_delivered_total";
+const SET_ASIDE: &str = "roost_route_set_aside_total";
+const LOST: &str = "roost_route_lost_total";
+const UNDEFINED: &str = "roost_route_undefined_total";
+const FAILURES: &str = "roost_route_failures_total";
+const BACKLOG: &str = "roost_route_backlog";
+const FAILING: &str = "roost_route_failing_seconds";
+
+pub(super) fn describe_metrics() {
+    describe_counter!(
+        DELIVERED,
+        Unit::Count,
+        "messages that an endpoint has taken from this node, repeats included"
+    );
+    describe_counter!(
+        SET_ASIDE,
+        Unit::Count,
+        "messages that an endpoint can never take"
+    );
+    describe_counter!(
+        LOST,
+        Unit::Count,
+        "events that retention took before an endpoint had come to them"
+    );
+    describe_counter!(
+        UNDEFINED,
+        Unit::Count,
+        "times that the condition of a route to an endpoint was undefined"
+    );
+    describe_counter!(
+        FAILURES,
+        Unit::Count,
+        "attempts to reach an endpoint that have failed"
+    );
+    describe_gauge!(
+        BACKLOG,
+        Unit::Count,
+        "events that an endpoint has not come to, in a partition that this node leads"
+    );
+    describe_gauge!(
+        FAILING,
+        Unit::Seconds,
+        "for how long an endpoint has failed, in a partition that this node leads"
+    );
+}
+
+/// The series of one lane. Its gauges return to zero when it ends.
+#[derive(Debug)]
+pub(crate) struct LaneMetrics {
+    pub(crate) delivered: Counter,
+    pub(crate) set_aside: Counter,
+    pub(crate) lost: Counter,
+    pub(crate) undefined: Counter,
+    pub(crate) failures: Counter,
+    backlog: Gauge,
+    failing: Gauge,
+}
+
+impl LaneMetrics {
+    pub(crate) fn new(hub: &str, endpoint: &str, partition: PartitionId) -> Self {
+        let mut labels = vec![("hub", hub.to_owned()), ("endpoint", endpoint.to_owned())];
+        let [delivered, set_aside, lost, undefined, failures] =
+            [DELIVERED, SET_ASIDE, LOST, UNDEFINED, FAILURES].map(|name| counter!(name, &labels));
+        labels.push(("partition", partition.to_string()));
+        Self {
+            delivered,
+            set_aside,
+            lost,
+            undefined,
+            failures,
+            backlog: gauge!(BACKLOG, &labels),
+            failing: gauge!(FAILING, &labels),
+        }
+    }
+
+    pub(crate) fn observe(&self, backlog: u64, failing: Duration) {
+        self.backlog.set(backlog as f64);
+        self.failing.set(failing.as_secs_f64());
+    }
+}
+
+impl Drop for LaneMetrics {
+    fn drop(&mut self) {
+        self.observe(0, Duration::ZERO);
+    }
+}

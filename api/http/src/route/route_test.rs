@@ -1,0 +1,284 @@
+//! `/admin/routing/routes/$testnew` and `$testall`: tries conditions on a made-up message, or on one of the stream.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use roost_actors::{HubClient, ReadFrom};
+use roost_model::routing::{
+    Message, Place, Route, RouteSource, Sample, Subject, Truth, twin_for_conditions,
+};
+use roost_model::{ErrorCode, MessageSource, PartitionId, SequenceNumber};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use utoipa::ToSchema;
+
+use super::routing::RouteSchema;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::respond::{self, Answer};
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = RouteTest)]
+struct TestRequest {
+    /// For `$testnew`; whether it is enabled does not count.
+    #[schema(value_type = Option<RouteSchema>)]
+    route: Option<Route>,
+    /// For `$testall`; `DeviceMessages` if absent.
+    #[schema(value_type = Option<String>)]
+    routing_source: Option<RouteSource>,
+    message: Option<TestMessage>,
+    /// With `tags` and `properties`.
+    #[schema(value_type = Option<Object>)]
+    twin: Option<Json>,
+    /// Instead of `message` and `twin`: `{partition}-{sequence}` or `latest`, with its sender's present twin.
+    event: Option<String>,
+}
+
+#[derive(Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = RouteTestMessage)]
+struct TestMessage {
+    body: Option<String>,
+    app_properties: Option<BTreeMap<String, String>>,
+    /// Under their names in conditions, without the `$`.
+    system_properties: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Default, Serialize, ToSchema)]
+#[schema(as = RouteTestResult)]
+struct TestResult {
+    /// Of `$testnew`: `true`, `false` or `undefined`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    result: Option<Truth>,
+    /// Of `$testnew`, for a condition with a fault: `compilationErrors`, each with `message`, `severity`, `location`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    details: Option<Json>,
+    /// Of `$testall`: the enabled routes that match, each under `properties`; the fallback if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Object>>)]
+    routes: Option<Vec<Json>>,
+    /// Of `$testall`: the result of each enabled route of the source, by its name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = Option<BTreeMap<String, String>>)]
+    results: BTreeMap<String, Truth>,
+    /// The event that was tried, and its content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    event: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<TestMessage>,
+    /// Why `$body` is undefined for this message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<&'static str>,
+}
+
+/// A message to try conditions on.
+enum Trial {
+    MadeUp(Sample, MessageSource),
+    Stored(Box<Message>),
+}
+
+/// Tries one route that need not be saved. Roost's own.
+#[utoipa::path(post, path = "/admin/routing/routes/$testnew", tag = "admin", operation_id = "testRoute",
+    request_body = TestRequest,
+    responses(
+        (status = 200, body = TestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn one(mut call: Call) -> Answer {
+    let mut request: TestRequest = call.json_to_pass_on().await?;
+    let route = request
+        .route
+        .take()
+        .ok_or_else(|| ApiError::missing("`route` is missing"))?;
+    request.routing_source = Some(route.source);
+    let (trial, twin) = Trial::of(request, call.hub()).await?;
+    let details = route.compile().err().map(|error| {
+        let location = BTreeMap::<_, Place>::from([("start", error.start), ("end", error.end)]);
+        let error = serde_json::json!({"message": error.message, "severity": "error", "location": location});
+        serde_json::json!({"compilationErrors": [error]})
+    });
+    respond::document(&TestResult {
+        result: Some(trial.evaluate(&route, &twin)),
+        details,
+        ..trial.describe()
+    })
+}
+
+/// Tries all enabled routes of the hub. Roost's own.
+#[utoipa::path(post, path = "/admin/routing/routes/$testall", tag = "admin", operation_id = "testAllRoutes",
+    request_body = TestRequest,
+    responses(
+        (status = 200, body = TestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn all(mut call: Call) -> Answer {
+    let request: TestRequest = call.json_to_pass_on().await?;
+    if request.route.is_some() {
+        return Err(ApiError::invalid("`route` is for $testnew"));
+    }
+    let (trial, twin) = Trial::of(request, call.hub()).await?;
+    let routing = call.hub().routing();
+    let try_all = move || {
+        let (mut results, mut matched) = (BTreeMap::new(), Vec::new());
+        for routes in [
+            &routing.document.routes[..],
+            routing.document.fallback_route.as_slice(),
+        ] {
+            let is_open = matched.is_empty();
+            for route in routes.iter().filter(|route| {
+                is_open && route.is_enabled && route.source.events() == trial.source()
+            }) {
+                let result = trial.evaluate(route, &twin);
+                results.insert(route.name.clone(), result);
+                matched.extend(
+                    (result == Truth::True).then(|| serde_json::json!({"properties": route})),
+                );
+            }
+        }
+        Ok(TestResult {
+            routes: Some(matched),
+            results,
+            ..trial.describe()
+        })
+    };
+    respond::long_document(usize::MAX, try_all).await
+}
+
+impl Trial {
+    /// With the twin that goes with it.
+    async fn of(request: TestRequest, hub: &HubClient) -> Result<(Self, Json), ApiError> {
+        let Some(event) = request.event else {
+            let message = request.message.unwrap_or_default();
+            let sample = Sample::new(
+                &message.body.unwrap_or_default(),
+                message.app_properties.unwrap_or_default(),
+                message.system_properties.unwrap_or_default(),
+            );
+            let source = request.routing_source.unwrap_or_default().events();
+            return Ok((
+                Self::MadeUp(sample, source),
+                request.twin.unwrap_or_default(),
+            ));
+        };
+        if request.message.is_some() || request.twin.is_some() {
+            return Err(ApiError::invalid("give `event`, or `message` and `twin`"));
+        }
+        let message = read_event(hub, &event).await?;
+        let twin = match hub.twin(&message.sender).await {
+            Ok(view) => view.twin,
+            Err(error)
+                if [ErrorCode::DeviceNotFound, ErrorCode::ModuleNotFound]
+                    .contains(&error.code()) =>
+            {
+                Default::default()
+            }
+            Err(error) => return Err(error.into()),
+        };
+        Ok((
+            Self::Stored(Box::new(message)),
+            twin_for_conditions(twin.view()),
+        ))
+    }
+
+    fn source(&self) -> MessageSource {
+        match self {
+            Self::MadeUp(_, source) => *source,
+            Self::Stored(message) => message.source,
+        }
+    }
+
+    /// False for another source, and for a condition with a fault.
+    fn evaluate(&self, route: &Route, twin: &Json) -> Truth {
+        match (
+            route
+                .compile()
+                .ok()
+                .filter(|_| route.source.events() == self.source()),
+            self,
+        ) {
+            (Some(condition), Self::MadeUp(sample, _)) => condition.evaluate(sample, twin),
+            (Some(condition), Self::Stored(message)) => condition.evaluate(&**message, twin),
+            (None, _) => Truth::False,
+        }
+    }
+
+    fn describe(&self) -> TestResult {
+        let (body, stored) = match self {
+            Self::MadeUp(sample, _) => (sample.json_body(), None),
+            Self::Stored(message) => (message.json_body(), Some(message)),
+        };
+        let message = stored.map(|message| {
+            let own = message.event.properties.iter();
+            let system = message.system_properties();
+            TestMessage {
+                body: message.text().map(Into::into),
+                app_properties: Some(
+                    own.map(|(name, value)| (name.clone(), value.clone().unwrap_or_default()))
+                        .collect(),
+                ),
+                system_properties: Some(
+                    system
+                        .map(|(name, value)| (name.to_owned(), value.into()))
+                        .collect(),
+                ),
+            }
+        });
+        let note = "$body needs a JSON object, the content type application/json and the content encoding utf-8, utf-16 or utf-32";
+        TestResult {
+            event: stored.map(|message| message.id()),
+            message,
+            note: (!body.is_some_and(Json::is_object)).then_some(note),
+            ..TestResult::default()
+        }
+    }
+}
+
+async fn read_event(hub: &HubClient, name: &str) -> Result<Message, ApiError> {
+    let place = match name.eq_ignore_ascii_case("latest") {
+        true => latest_event(hub).await?,
+        false => {
+            let parsed = name.split_once('-').and_then(|(partition, sequence)| {
+                Some((
+                    PartitionId(partition.parse().ok()?),
+                    SequenceNumber(sequence.parse().ok()?),
+                ))
+            });
+            Some(parsed.ok_or_else(|| {
+                ApiError::invalid(
+                    "`event` is latest, or partition and sequence number as in 2-1041",
+                )
+            })?)
+        }
+    };
+    let absent = || ApiError::new(Code::NOT_FOUND, format!("the stream has no event {name}"));
+    let (partition, sequence) = place
+        .filter(|(partition, _)| partition.get() < hub.partition_count())
+        .ok_or_else(absent)?;
+    let page = hub
+        .read_events(partition, ReadFrom::Sequence(sequence), 1, Duration::ZERO)
+        .await?;
+    let event = page
+        .events
+        .first()
+        .filter(|event| event.sequence == sequence)
+        .ok_or_else(absent)?;
+    Message::decode(partition, sequence, event.enqueued_at, &event.record)
+        .map_err(ApiError::internal)
+}
+
+async fn latest_event(hub: &HubClient) -> Result<Option<(PartitionId, SequenceNumber)>, ApiError> {
+    let mut latest = None;
+    for partition in (0..hub.partition_count()).map(PartitionId) {
+        let info = hub.partition_info(partition).await?;
+        if info.begin_sequence < info.next_sequence {
+            latest = latest.max(Some((
+                info.last_enqueued_at,
+                partition,
+                info.next_sequence.get() - 1,
+            )));
+        }
+    }
+    Ok(latest.map(|(_, partition, sequence)| (partition, SequenceNumber(sequence))))
+}

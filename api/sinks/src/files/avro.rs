@@ -1,0 +1,99 @@
+//! Avro object container files with IoT Hub's schema.
+//!
+//! Source: Apache Avro 1.12 specification, "Binary Encoding" and "Object Container Files".
+
+use std::io::Write as _;
+
+use flate2::Compression;
+use flate2::write::DeflateEncoder;
+use ring::digest::{SHA256, digest};
+use roost_model::routing::RoutedMessage;
+
+const MAGIC: &[u8] = b"Obj\x01";
+const SCHEMA: &str = concat!(
+    r#"{"type":"record","name":"Message","namespace":"Microsoft.Azure.Devices","fields":["#,
+    r#"{"name":"EnqueuedTimeUtc","type":"string"},"#,
+    r#"{"name":"Properties","type":{"type":"map","values":"string"}},"#,
+    r#"{"name":"SystemProperties","type":{"type":"map","values":"string"}},"#,
+    r#"{"name":"Body","type":["null","bytes"]}]}"#,
+);
+/// The place of `bytes` in the body's union.
+const BYTES_BRANCH: usize = 1;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Container {
+    /// Made of the file's name and not drawn, so that every leader writes the same bytes.
+    sync_marker: [u8; 16],
+    deflates: bool,
+}
+
+impl Container {
+    pub(super) fn new(name: &str, deflates: bool) -> Self {
+        let mut sync_marker = [0; 16];
+        sync_marker.copy_from_slice(&digest(&SHA256, name.as_bytes()).as_ref()[..16]);
+        Self {
+            sync_marker,
+            deflates,
+        }
+    }
+
+    pub(super) fn header(&self) -> Vec<u8> {
+        let codec = if self.deflates { "deflate" } else { "null" };
+        let mut out = MAGIC.to_vec();
+        put_map(
+            &mut out,
+            [("avro.schema", SCHEMA), ("avro.codec", codec)].into_iter(),
+        );
+        out.extend(self.sync_marker);
+        out
+    }
+
+    pub(super) fn block(&self, messages: &[RoutedMessage]) -> Vec<u8> {
+        let mut records = Vec::new();
+        for message in messages {
+            put_bytes(&mut records, message.enqueued_at.to_iso().as_bytes());
+            put_map(&mut records, message.properties());
+            put_map(&mut records, message.system_properties());
+            put_count(&mut records, BYTES_BRANCH);
+            put_bytes(&mut records, &message.event.body);
+        }
+        if self.deflates {
+            let mut deflated = Vec::new();
+            // Writing to memory cannot fail, and dropping the encoder ends its stream.
+            let _ = DeflateEncoder::new(&mut deflated, Compression::fast()).write_all(&records);
+            records = deflated;
+        }
+        let mut out = Vec::with_capacity(records.len() + 40);
+        put_count(&mut out, messages.len());
+        put_bytes(&mut out, &records);
+        out.extend(self.sync_marker);
+        out
+    }
+}
+
+/// A `long` that is not negative: zig-zag doubles it.
+fn put_count(out: &mut Vec<u8>, count: usize) {
+    let mut rest = count << 1;
+    while rest >= 0x80 {
+        out.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push(rest as u8);
+}
+
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_count(out, bytes.len());
+    out.extend_from_slice(bytes);
+}
+
+fn put_map<'m>(out: &mut Vec<u8>, entries: impl Iterator<Item = (&'m str, impl AsRef<str>)>) {
+    let entries: Vec<_> = entries.collect();
+    if !entries.is_empty() {
+        put_count(out, entries.len());
+    }
+    for (key, value) in entries {
+        put_bytes(out, key.as_bytes());
+        put_bytes(out, value.as_ref().as_bytes());
+    }
+    put_count(out, 0);
+}

@@ -1,0 +1,197 @@
+//! The forms of a message that several sinks share.
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use roost_model::routing::RoutedMessage;
+use roost_model::{HubName, SystemProperty};
+use serde::de::IgnoredAny;
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+
+/// The header or property that has [`global_id`].
+pub(crate) const EVENT_ID: &str = "roost-event-id";
+
+/// A line of a JSON file, as IoT Hub writes it.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct JsonRecord<'m> {
+    /// Not in files, whose names have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) event_id: Option<String>,
+    enqueued_time_utc: String,
+    properties: Properties<'m>,
+    system_properties: SystemProperties<'m>,
+    body: Body<'m>,
+}
+
+/// Application properties and enrichments, as an object.
+pub(crate) struct Properties<'m>(pub(crate) &'m RoutedMessage);
+
+pub(crate) struct SystemProperties<'m>(pub(crate) &'m RoutedMessage);
+
+/// JSON to the last digit if it is declared so, else base64.
+pub(crate) struct Body<'m>(pub(crate) &'m RoutedMessage);
+
+impl<'m> JsonRecord<'m> {
+    pub(crate) fn of(message: &'m RoutedMessage) -> Self {
+        Self {
+            event_id: None,
+            enqueued_time_utc: message.enqueued_at.to_iso(),
+            properties: Properties(message),
+            system_properties: SystemProperties(message),
+            body: Body(message),
+        }
+    }
+}
+
+impl Serialize for Properties<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(self.0.properties())
+    }
+}
+
+impl Serialize for SystemProperties<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(self.0.system_properties())
+    }
+}
+
+impl Serialize for Body<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let text = self.0.declared_json();
+        match text.as_deref().map(serde_json::from_str::<&RawValue>) {
+            // Valid JSON has line breaks between its tokens only.
+            Some(Ok(json)) if json.get().contains(['\n', '\r']) => {
+                let line = RawValue::from_string(json.get().replace(['\n', '\r'], " "));
+                line.map_err(serde::ser::Error::custom)?.serialize(to)
+            }
+            Some(Ok(json)) => json.serialize(to),
+            _ => to.serialize_str(&STANDARD.encode(&self.0.event.body)),
+        }
+    }
+}
+
+/// Appends a value of this crate, whose serialization cannot fail.
+pub(crate) fn write_json(out: &mut Vec<u8>, value: &impl Serialize) {
+    let _ = serde_json::to_writer(out, value);
+}
+
+/// The body if it is JSON, declared or not.
+pub(crate) fn json_text(message: &RoutedMessage) -> Option<Cow<'_, str>> {
+    message
+        .text()
+        .filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+}
+
+/// `{hub}/{partition}-{sequence}`
+pub(crate) fn global_id(hub: &HubName, message: &RoutedMessage) -> String {
+    format!("{hub}/{}-{}", message.partition, message.sequence)
+}
+
+/// System and application properties in one list, under the names that readers of the event stream know. An
+/// application property is left out if it could pass for one of the hub's.
+pub(crate) fn headers<'m>(
+    hub: &HubName,
+    message: &'m RoutedMessage,
+) -> Vec<(&'m str, Cow<'m, str>)> {
+    let mut all = vec![
+        (EVENT_ID, global_id(hub, message).into()),
+        ("iothub-message-source", message.source.name().into()),
+        ("iothub-enqueuedtime", message.enqueued_at.to_iso().into()),
+        (
+            "iothub-connection-device-id",
+            message.sender.device.as_str().into(),
+        ),
+    ];
+    let module = message.sender.module.as_ref();
+    all.extend(module.map(|module| ("iothub-connection-module-id", module.as_str().into())));
+    let system = message.event.system.iter();
+    all.extend(
+        system.map(|(name, value): &(SystemProperty, _)| (name.name(), value.as_str().into())),
+    );
+    let own = all.len();
+    for (name, value) in message.properties() {
+        let is_taken = all[..own]
+            .iter()
+            .any(|(taken, _)| taken.eq_ignore_ascii_case(name));
+        if !is_taken && !has_prefix(name, "iothub-connection-") {
+            all.push((name, value.into()));
+        }
+    }
+    all
+}
+
+/// Compared without case.
+pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
+    name.get(..prefix.len())
+        .is_some_and(|begin| begin.eq_ignore_ascii_case(prefix))
+}
+
+/// A topic or subject with the placeholders `{deviceId}`, `{moduleId}` and `{source}`.
+#[derive(Debug)]
+pub(crate) struct Template {
+    text: String,
+    /// The signs that have a meaning in the protocol. In ids they are written as `%XX`.
+    special: &'static str,
+}
+
+impl Template {
+    const PLACEHOLDERS: [&str; 3] = ["{deviceId}", "{moduleId}", "{source}"];
+
+    /// `special` begins with the separator of levels.
+    pub(crate) fn parse(
+        member: &str,
+        text: Option<&str>,
+        special: &'static str,
+    ) -> Result<Self, String> {
+        let text = text.unwrap_or_default();
+        let fixed = Self::PLACEHOLDERS
+            .iter()
+            .fold(text.to_owned(), |rest, one| rest.replace(one, "x"));
+        let is_wrong =
+            |sign: char| sign.is_control() || "{}".contains(sign) || special[1..].contains(sign);
+        if fixed.is_empty() || fixed.len() > 1024 || fixed.contains(is_wrong) {
+            let known = Self::PLACEHOLDERS.join(", ");
+            return Err(format!(
+                "{member} has 1 to 1024 bytes, no wildcards, and no placeholders but {known}"
+            ));
+        }
+        Ok(Self {
+            text: text.to_owned(),
+            special,
+        })
+    }
+
+    /// The module of a device's own message is `-`.
+    pub(crate) fn fill(&self, message: &RoutedMessage) -> String {
+        let module = message
+            .sender
+            .module
+            .as_ref()
+            .map_or("-", |module| module.as_str());
+        let values = [
+            message.sender.device.as_str(),
+            module,
+            message.source.name(),
+        ];
+        let used = Self::PLACEHOLDERS
+            .iter()
+            .zip(values)
+            .filter(|(one, _)| self.text.contains(**one));
+        used.fold(self.text.clone(), |text, (one, value)| {
+            text.replace(one, &self.escape(value))
+        })
+    }
+
+    fn escape(&self, id: &str) -> String {
+        id.chars().fold(String::new(), |mut text, sign| {
+            match "%${".contains(sign) || self.special.contains(sign) {
+                true => text += &format!("%{:02X}", u32::from(sign)),
+                false => text.push(sign),
+            }
+            text
+        })
+    }
+}

@@ -1,0 +1,172 @@
+#!/usr/bin/env python3
+"""Measures routes: how fast a stored stream reaches an endpoint, beside a plain consumer, and what a route costs ingest."""
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+from statistics import median
+
+HERE = Path(__file__).resolve().parent
+sys.path[:0] = [str(HERE / "side_by_side"), str(HERE.parent / "chaos/targets")]
+import brokers  # noqa: E402
+import databases  # noqa: E402
+import files  # noqa: E402
+from azure.eventhub import EventHubConsumerClient  # noqa: E402
+from confluent_kafka import Producer  # noqa: E402
+from measure import throughput  # noqa: E402
+from systems import Roost  # noqa: E402
+
+MESSAGE_BYTES = 256
+# The plain consumer is slow, and is timed for this long.
+CONSUMER_SECONDS = 10
+
+
+class UnreadKafka(brokers.Kafka):
+    scheme = "kafka"
+
+    def prepare(self):
+        """No consumer takes processor time from the measurement."""
+
+
+TARGETS = {"folder, JSON lines": files.Folder, "Kafka (mock cluster)": UnreadKafka, "PostgreSQL, TLS": databases.Postgres}
+
+
+def plain_writer(target):
+    """A function that stores a batch of the Event Hubs client in the target, and returns when it is there."""
+
+    def line(event) -> str:
+        device = event.system_properties[b"iothub-connection-device-id"].decode()
+        return json.dumps({"device": device, "sequence": event.sequence_number, "body": event.body_as_str()})
+
+    if isinstance(target, brokers.Kafka):
+        producer = Producer({"bootstrap.servers": ",".join(target.brokers), "enable.idempotence": True})
+        return lambda events: ([producer.produce("events", line(event)) for event in events], producer.flush())
+    if isinstance(target, databases.Postgres):
+        target.sql("CREATE TABLE plain (line text)")
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+        psql, turn = subprocess.Popen([target.tool("psql"), "-X", target.url()], **pipes), threading.Lock()
+
+        def copy(events):
+            rows = "".join(line(event).replace("\\", "\\\\") + "\n" for event in events)
+            with turn:
+                print(f"COPY plain FROM STDIN;\n{rows}\\.", file=psql.stdin, flush=True)
+                psql.stdout.readline()
+
+        return copy
+
+    def write(events):
+        with tempfile.NamedTemporaryFile("w", dir=target.folder, delete=False) as file:
+            file.writelines(line(event) + "\n" for event in events)
+            file.flush()
+            os.fsync(file.fileno())
+
+    return write
+
+
+class Bench:
+    def __init__(self, binaries: Path):
+        self.hub, self.generator = Roost(binaries / "roost"), binaries / "roost-load"
+        os.environ["ROOST_DATA"] = str(self.hub.folder)
+
+    def roost(self, *words, document=None) -> str:
+        return subprocess.check_output([self.hub.binary, *words], input=json.dumps(document), text=True)
+
+    def route_to(self, target, **more) -> None:
+        """Replaces the routing by one route that matches everything; by none without a target."""
+        document = {}
+        if target:
+            endpoint = target.endpoint() | {"name": "e"} | more
+            document = {"endpoints": {target.kind: [endpoint]}, "routes": [{"name": "r", "endpointNames": ["e"]}]}
+        self.roost("route", "import", "-", document=document)
+
+    def until_delivered(self) -> int:
+        """Gives the number of events in the stream."""
+        while True:
+            (health,) = json.loads(self.roost("endpoint", "list", "--json"))
+            if health["healthStatus"] not in ("unknown", "healthy"):
+                raise SystemExit(health["lastKnownErrorReason"] or health)
+            if not any(lane["backlog"] for lane in health["partitions"]):
+                return sum(lane["nextSequenceNumber"] for lane in health["partitions"])
+            time.sleep(0.1)
+
+    def routed_per_second(self, target) -> float:
+        begin = time.monotonic()
+        self.route_to(target, startAt="earliest")
+        rate = self.until_delivered() / (time.monotonic() - begin)
+        self.route_to(None)
+        return rate
+
+    def consumed_per_second(self, target) -> float:
+        found, write, done = json.loads(self.hub.file.read_text()), plain_writer(target), []
+        owner = found["connection_strings"]["iothubowner"].split(";", 1)[1]
+        address = f"Endpoint=sb://{found['nodes'][0]['address']}/;{owner};EntityPath=roost"
+        client = EventHubConsumerClient.from_connection_string(address, "$Default", connection_verify=found["ca"])
+
+        def on_batch(_, events):
+            write(events)
+            done.append((time.monotonic(), len(events)))
+
+        options = {"starting_position": "-1", "max_batch_size": 1000, "prefetch": 2000}
+        threading.Thread(target=client.receive_batch, args=[on_batch], kwargs=options, daemon=True).start()
+        time.sleep(CONSUMER_SECONDS)
+        (begin, _), *timed = list(done)
+        client.close()
+        return sum(count for _, count in timed) / (timed[-1][0] - begin)
+
+    def ingest(self, window: int, seconds: float) -> float:
+        return throughput(self.generator, self.hub, 50, window, seconds, MESSAGE_BYTES).acked_per_second
+
+    def ingest_ratio(self, target, window: int, rounds: int) -> str:
+        """In each round first without a route, then with it; in every other one the other way round."""
+        ratios = []
+        for number in range(rounds):
+            rates = {}
+            for routed in [False, True][:: 1 if number % 2 else -1]:
+                self.route_to(target if routed else None)
+                rates[routed] = self.ingest(window, 3)
+                if routed:
+                    self.until_delivered()
+            ratios.append(rates[True] / rates[False])
+        self.route_to(None)
+        return f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+
+    def measure(self, targets: dict, rounds: int) -> None:
+        self.ingest(16, 8)
+        print("| messages a second into | a route | a plain consumer in Python | × |\n| --- | ---: | ---: | ---: |")
+        for name, target in targets.items():
+            routed, consumed = self.routed_per_second(target), self.consumed_per_second(target)
+            print(f"| {name} | {routed:,.0f} | {consumed:,.0f} | {routed / consumed:.1f} |", flush=True)
+        print("\n| ingest with a route, against none | 50 × 1 | 50 × 16 |\n| --- | ---: | ---: |")
+        for name, target in targets.items():
+            print(f"| {name} | {self.ingest_ratio(target, 1, rounds)} | {self.ingest_ratio(target, 16, rounds)} |", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binaries", type=Path, help="folder with roost and roost-load")
+    parser.add_argument("--rounds", type=int, default=4)
+    arguments = parser.parse_args()
+    bench, targets = Bench(arguments.binaries), {}
+    bench.hub.start()
+    try:
+        for name, kind in TARGETS.items():
+            targets[name] = kind(Path(tempfile.mkdtemp(prefix="roost-bench-")), "127.0.30.1", bench.hub.folder)
+            targets[name].begin()
+        bench.measure(targets, arguments.rounds)
+    finally:
+        for target in targets.values():
+            target.kill()
+            shutil.rmtree(target.folder)
+        bench.hub.stop()
+        shutil.rmtree(bench.hub.folder)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,193 @@
+//! Real servers as endpoints of routes. `chaos/targets` runs them, and reads them with clients of their own.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::{Context, ensure};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+
+use super::python;
+
+/// These install and start within seconds.
+const QUICK: &str = "webhook,webhook-batches,folder,postgresql,influxdb,kafka,nats,mosquitto";
+const SLOW: &str = "minio,azurite,rabbitmq,service-bus";
+
+/// A running server. It ends, with its data, when this is dropped.
+#[derive(Debug)]
+pub struct Target {
+    pub name: String,
+    pub facts: TargetFacts,
+    input: ChildStdin,
+    output: Lines<BufReader<ChildStdout>>,
+    process: Child,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TargetFacts {
+    /// Its list in the routing document.
+    pub kind: String,
+    /// Its entry there, without a name.
+    pub endpoint: Value,
+    /// Whether it holds each message once, however often it is sent.
+    pub once: bool,
+    /// Whether it refuses a message of more than 50,000 bytes.
+    pub refuses_large: bool,
+    pub faults: Vec<TargetFault>,
+}
+
+/// A wrong setting, with the `lastKnownError` and a part of the reason that it must give.
+#[derive(Debug, Deserialize)]
+pub struct TargetFault {
+    pub change: BTreeMap<String, Value>,
+    pub error: String,
+    pub reason: String,
+}
+
+/// A message as the target has it.
+#[derive(Debug, Deserialize)]
+pub struct Arrival {
+    pub device: String,
+    /// JSON.
+    pub body: String,
+    pub properties: BTreeMap<String, String>,
+}
+
+impl Target {
+    /// Starts those that `ROOST_TARGETS` names, with commas between or as `all`; by default the quick ones, of which
+    /// those that are not installed are left out, except in CI. They listen on `host`, for which `pki` has a
+    /// certificate.
+    ///
+    /// # Errors
+    /// A server is missing or does not start.
+    pub async fn start_chosen(host: &str, pki: &Path) -> anyhow::Result<Vec<Self>> {
+        let chosen = std::env::var("ROOST_TARGETS").ok();
+        let may_lack = chosen.is_none() && std::env::var_os("CI").is_none();
+        let names = chosen
+            .unwrap_or(QUICK.into())
+            .replace("all", &format!("{QUICK},{SLOW}"));
+        let mut started = Vec::new();
+        for name in names.split(',') {
+            match Self::start(name, host, pki)
+                .await
+                .with_context(|| name.to_owned())?
+            {
+                Ok(target) => started.push(target),
+                Err(program) => {
+                    ensure!(
+                        may_lack,
+                        "{program} is not installed; `make test-endpoints` installs it"
+                    );
+                    println!("skipped: {program} is not installed");
+                }
+            }
+        }
+        Ok(started)
+    }
+
+    /// The inner error is the program that is missing.
+    async fn start(name: &str, host: &str, pki: &Path) -> anyhow::Result<Result<Self, String>> {
+        let mut process = Command::new(python()?)
+            .arg("-B")
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/targets"))
+            .args([name, host])
+            .arg(pki)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let (input, output) = process
+            .stdin
+            .take()
+            .zip(process.stdout.take())
+            .context("no pipes")?;
+        let mut output = BufReader::new(output).lines();
+        let first: Value = next_document(&mut output).await?;
+        if let Some(program) = first["missing"].as_str() {
+            return Ok(Err(program.to_owned()));
+        }
+        Ok(Ok(Self {
+            name: name.to_owned(),
+            facts: serde_json::from_value(first)?,
+            input,
+            output,
+            process,
+        }))
+    }
+
+    /// Adds it to a routing document as the endpoint `name`, with a route of that name. Gives the endpoint.
+    pub fn add_to<'d>(
+        &self,
+        document: &'d mut Value,
+        name: &str,
+        condition: &str,
+    ) -> &'d mut Value {
+        let mut endpoint = self.facts.endpoint.clone();
+        endpoint["name"] = json!(name);
+        push(
+            &mut document["routes"],
+            json!({"name": name, "condition": condition, "endpointNames": [name]}),
+        );
+        push(&mut document["endpoints"][&self.facts.kind], endpoint)
+    }
+
+    /// Kills it, or pauses one that keeps its messages in memory.
+    ///
+    /// # Errors
+    /// Its program has ended.
+    pub async fn down(&mut self) -> anyhow::Result<()> {
+        self.ask("down").await
+    }
+
+    /// # Errors
+    /// It does not come back.
+    pub async fn up(&mut self) -> anyhow::Result<()> {
+        self.ask("up").await
+    }
+
+    /// Everything that has arrived, in the target's order.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    pub async fn read(&mut self) -> anyhow::Result<Vec<Arrival>> {
+        self.ask("read").await
+    }
+
+    /// Ends it and waits for that.
+    ///
+    /// # Errors
+    /// Its program cannot be waited for.
+    pub async fn stop(mut self) -> anyhow::Result<()> {
+        drop(self.input);
+        Ok(self.process.wait().await.map(drop)?)
+    }
+
+    async fn ask<T: DeserializeOwned>(&mut self, word: &str) -> anyhow::Result<T> {
+        self.input.write_all(format!("{word}\n").as_bytes()).await?;
+        next_document(&mut self.output)
+            .await
+            .with_context(|| format!("{}: {word}", self.name))
+    }
+}
+
+async fn next_document<T: DeserializeOwned>(
+    output: &mut Lines<BufReader<ChildStdout>>,
+) -> anyhow::Result<T> {
+    let line = output
+        .next_line()
+        .await?
+        .context("the target's program has ended")?;
+    Ok(serde_json::from_str(&line)?)
+}
+
+fn push(list: &mut Value, entry: Value) -> &mut Value {
+    let mut entries: Vec<Value> = serde_json::from_value(list.take()).unwrap_or_default();
+    entries.push(entry);
+    let last = entries.len() - 1;
+    *list = entries.into();
+    &mut list[last]
+}

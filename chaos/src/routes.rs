@@ -1,0 +1,192 @@
+//! Routes under faults: leaders and endpoints are killed while devices send, and what has arrived at each endpoint is
+//! held against what was acknowledged.
+
+mod audit;
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::harness::{EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place, Target, until};
+use crate::load::{Load, Publisher};
+pub use audit::{Delivery, Report};
+
+const NODES: [u64; 3] = [1, 2, 3];
+const PARTITIONS: u16 = 4;
+/// Longer than a lane's timeout and its longest pause together.
+const PATIENCE: Patience = Patience::seconds(180);
+const JSON: [(&str, &str); 2] = [("$.ct", "application/json"), ("$.ce", "utf-8")];
+
+#[derive(Debug, Clone)]
+pub struct Plan {
+    pub devices: usize,
+    /// Messages per second and device.
+    pub rate: u32,
+    /// Each kills a node while endpoints work, and one while they are down.
+    pub rounds: usize,
+    /// What is in it is lost.
+    pub folder: PathBuf,
+    pub first_address: Ipv4Addr,
+}
+
+struct Story {
+    fleet: Fleet,
+    targets: Vec<Target>,
+    load: Load,
+}
+
+/// Runs the story with the endpoints that [`Target::start_chosen`] starts.
+///
+/// # Errors
+/// The cluster or an endpoint does not come back. Broken promises are in the report.
+pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
+    let mut story = Story::start(plan).await?;
+    for _ in 0..plan.rounds {
+        story.until_all_advance().await?;
+        story.kill_busiest_node().await?;
+        for target in &mut story.targets {
+            target.down().await?;
+        }
+        story.kill_busiest_node().await?;
+        for target in &mut story.targets {
+            target.up().await?;
+        }
+    }
+    let Story {
+        fleet,
+        targets,
+        load,
+    } = story;
+    let journals = load.finish().await;
+    until("endpoints without a backlog", PATIENCE, async || {
+        let health = health(&fleet).await?;
+        let behind: Vec<_> = health
+            .iter()
+            .filter(|one| sum(one, "backlog") > 0)
+            .collect();
+        ensure!(behind.is_empty(), "{}", json!(behind));
+        anyhow::Ok(())
+    })
+    .await?;
+    let mut deliveries = Vec::new();
+    for mut target in targets {
+        deliveries.push(Delivery::settled(&mut target, &journals).await?);
+        target.stop().await?;
+    }
+    Ok(Report {
+        acked: journals.iter().map(|journal| journal.acked()).sum(),
+        deliveries,
+    })
+}
+
+impl Story {
+    async fn start(plan: &Plan) -> anyhow::Result<Self> {
+        let fleet = FleetPlan {
+            folder: plan.folder.clone(),
+            first_address: plan.first_address,
+            founders: NODES.len() as u64,
+            most: NODES.len() as u64,
+            partitions: PARTITIONS,
+            events: &[],
+            limits: "",
+            retention: EVERYTHING,
+            logs: Logs::Short,
+        };
+        let mut fleet = tokio::task::spawn_blocking(move || Fleet::prepare(fleet)).await??;
+        for id in NODES {
+            let place = Place {
+                address: Ipv4Addr::from(u32::from(plan.first_address) + id as u32 - 1),
+                data: fleet.data(id),
+                launcher: vec!["env".into(), "ROOST_ROUTING__FOLDER=routed".into()],
+            };
+            fleet.place(id, place);
+            fleet.start(id, NODES)?;
+        }
+        let targets = Target::start_chosen(&plan.first_address.to_string(), fleet.folder()).await?;
+        for id in NODES {
+            fleet.probes(id)?.until_ready(PATIENCE).await?;
+        }
+        let (owner, trust, mut document) = (fleet.service(1)?, fleet.trust()?, json!({}));
+        for target in &targets {
+            target.add_to(&mut document, &target.name, "$body.n >= 0");
+        }
+        owner
+            .call::<Value>(Method::PUT, "/admin/routing", Some(&document))
+            .await?;
+        let mut publishers = Vec::new();
+        for number in 0..plan.devices {
+            let device = owner
+                .create_device(&format!("load-{number}").parse()?)
+                .await?;
+            let nodes = NODES.iter().cycle().skip(number).take(NODES.len());
+            let publisher = Publisher::new(
+                &device,
+                &trust,
+                nodes.map(|id| (*id, fleet.mqtt_address(*id))),
+                16,
+            );
+            publishers.push(publisher.sending(device.topic(&JSON), audit::body));
+        }
+        let load = Load::start(publishers, plan.rate);
+        Ok(Self {
+            fleet,
+            targets,
+            load,
+        })
+    }
+
+    /// Waits until every endpoint has got past where the stream ends now.
+    async fn until_all_advance(&self) -> anyhow::Result<()> {
+        self.load.goes_on(PATIENCE, |_| true).await?;
+        let first = until("the endpoints' health", PATIENCE, async || {
+            health(&self.fleet).await
+        })
+        .await?;
+        let end = first
+            .iter()
+            .map(|one| sum(one, "nextSequenceNumber") + sum(one, "backlog"))
+            .max();
+        until("endpoints that take messages", PATIENCE, async || {
+            let health = health(&self.fleet).await?;
+            let behind: Vec<_> = health
+                .iter()
+                .filter(|one| Some(sum(one, "nextSequenceNumber")) <= end)
+                .collect();
+            ensure!(behind.is_empty(), "{}", json!(behind));
+            anyhow::Ok(())
+        })
+        .await
+    }
+
+    /// Devices must go on without it, whatever the endpoints do.
+    async fn kill_busiest_node(&mut self) -> anyhow::Result<()> {
+        let victim = self
+            .fleet
+            .service(1)?
+            .cluster()
+            .await?
+            .busiest()
+            .context("no node leads")?;
+        self.fleet.kill(victim)?;
+        self.load.goes_on(PATIENCE, |_| true).await?;
+        self.fleet.start(victim, NODES)?;
+        self.fleet.probes(victim)?.until_ready(PATIENCE).await
+    }
+}
+
+async fn health(fleet: &Fleet) -> anyhow::Result<Vec<Value>> {
+    let mut answer: Value = fleet
+        .service(1)?
+        .call(Method::GET, "/admin/routing/health", None)
+        .await?;
+    Ok(serde_json::from_value(answer["value"].take())?)
+}
+
+/// Over all partitions of an endpoint.
+fn sum(endpoint: &Value, member: &str) -> u64 {
+    let lanes = endpoint["partitions"].as_array().into_iter().flatten();
+    lanes.filter_map(|lane| lane[member].as_u64()).sum()
+}

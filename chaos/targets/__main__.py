@@ -1,0 +1,61 @@
+"""Runs a real server as the endpoint of a route, and reads it back with a client that is not the hub's.
+
+    python chaos/targets KIND HOST PKI
+
+The server listens on HOST with `server.pem` of the folder PKI. The first line printed describes the endpoint, or is
+`{"missing": PROGRAM}`. Then each line read (`down`, `up`, `read`) is answered with one line of JSON. When standard
+input ends, the server and its data go.
+"""
+
+import json
+import logging
+import os
+import sys
+import tempfile
+from pathlib import Path
+
+import brokers
+import databases
+import files
+import webhook
+from server import Missing
+
+KINDS = {
+    "webhook": webhook.Webhook,
+    "webhook-batches": webhook.BatchedWebhook,
+    "folder": files.Folder,
+    "minio": files.Minio,
+    "azurite": files.Azurite,
+    "postgresql": databases.Postgres,
+    "influxdb": databases.Influx,
+    "kafka": brokers.Kafka,
+    "nats": brokers.Nats,
+    "mosquitto": brokers.Mosquitto,
+    "rabbitmq": brokers.Rabbit,
+    "service-bus": brokers.RabbitAsServiceBus,
+}
+
+
+def answer(document) -> None:
+    print(json.dumps(document), flush=True)
+
+
+def main() -> None:
+    kind, host, pki = sys.argv[1:]
+    with tempfile.TemporaryDirectory(prefix=f"roost-{kind}-", ignore_cleanup_errors=True) as folder:
+        target = KINDS[kind](Path(folder), host, Path(pki))
+        try:
+            target.begin()
+            answer(target.describe())
+            for line in sys.stdin:
+                answer({"down": target.down, "up": target.up, "read": target.read}[line.strip()]())
+        except Missing as missing:
+            answer({"missing": str(missing)})
+        finally:
+            target.kill()
+
+
+logging.disable(logging.WARNING)
+main()
+# The clients' threads would wait for their servers.
+os._exit(0)

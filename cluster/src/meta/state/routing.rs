@@ -1,0 +1,90 @@
+//! The rules for a hub's routing.
+
+use std::sync::Arc;
+
+use roost_model::UnitId;
+use roost_model::routing::HubRouting;
+
+use super::MetaState;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+
+/// The settings of all hubs are one row, which must stay far below what a decoder takes.
+const MAX_CLUSTER_ROUTING_BYTES: usize = 4 << 20;
+
+impl MetaState {
+    /// Gives the hub's revision that has it: a command that comes twice finds it as wanted.
+    pub(super) fn set_routing(
+        &mut self,
+        unit: UnitId,
+        routing: Arc<HubRouting>,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        self.settings(unit)?;
+        let stored = self.routing.get(&unit);
+        if stored != Some(&routing) {
+            if stored.map(|stored| stored.etag).unwrap_or_default().next() != routing.etag {
+                return Err(MetaRejection::PreconditionFailed);
+            }
+            let others = self.routing.iter().filter(|(id, _)| **id != unit);
+            let taken: usize = others.map(|(_, other)| other.stored_bytes()).sum();
+            if taken + routing.stored_bytes() > MAX_CLUSTER_ROUTING_BYTES {
+                return Err(MetaRejection::TooMuchRouting(MAX_CLUSTER_ROUTING_BYTES));
+            }
+            self.routing.insert(unit, routing);
+            self.settings(unit)?.revision += 1;
+        }
+        Ok(MetaOutcome::Revised(self.settings(unit)?.revision))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::routing::Routing;
+    use roost_model::{Level, Timestamp};
+
+    use super::*;
+    use crate::meta::MetaCommand;
+    use crate::meta::samples::with_hubs;
+
+    fn after(stored: &HubRouting, token_bytes: usize) -> Arc<HubRouting> {
+        let token = "t".repeat(token_bytes);
+        let text = format!(
+            r#"{{"endpoints":{{"http":[{{"name":"e","url":"http://a","token":"{token}"}}]}}}}"#
+        );
+        let document: Routing = serde_json::from_str(&text).unwrap();
+        Arc::new(stored.revise(document, Timestamp(1)).unwrap())
+    }
+
+    #[test]
+    fn a_routing_replaces_only_the_version_that_it_was_made_from() {
+        let mut state = with_hubs(&[1, 1]);
+        let unit = state.last_unit;
+        let first = after(&HubRouting::default(), 1);
+        let mut set = |routing: &Arc<HubRouting>| {
+            state.try_apply(MetaCommand::SetRouting(unit, Arc::clone(routing)))
+        };
+        assert_eq!(set(&first), Ok(MetaOutcome::Revised(1)));
+        assert_eq!(set(&first), Ok(MetaOutcome::Revised(1)));
+        assert_eq!(
+            set(&after(&HubRouting::default(), 2)),
+            Err(MetaRejection::PreconditionFailed)
+        );
+        assert_eq!(set(&after(&first, 2)), Ok(MetaOutcome::Revised(2)));
+        assert!(!MetaCommand::SetRouting(unit, first).is_allowed_at(Level::MOVES));
+
+        state.try_apply(MetaCommand::DeleteUnit(unit)).unwrap();
+        assert!(state.routing.is_empty());
+    }
+
+    #[test]
+    fn all_hubs_together_have_a_limit() {
+        let mut state = with_hubs(&[1; 17]);
+        let large = after(&HubRouting::default(), MAX_CLUSTER_ROUTING_BYTES / 16 - 200);
+        let units: Vec<UnitId> = state.units.keys().copied().collect();
+        let set = |unit| state.try_apply(MetaCommand::SetRouting(unit, Arc::clone(&large)));
+        let refused: Vec<_> = units.into_iter().map(set).filter_map(Result::err).collect();
+        assert_eq!(
+            refused,
+            [MetaRejection::TooMuchRouting(MAX_CLUSTER_ROUTING_BYTES)]
+        );
+    }
+}

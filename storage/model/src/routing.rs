@@ -1,0 +1,32 @@
+//! Message routing: the document of a hub's routes and endpoints, its conditions, and the messages that it selects.
+//!
+//! ```text
+//! Routing ──revise──► HubRouting ──► Selector (one endpoint) ──select──► RoutedMessage ──► a sink
+//!                                                                  ▲
+//!                                                   Record ──► Message
+//! ```
+
+mod condition;
+mod document;
+mod endpoint;
+mod lane;
+mod message;
+mod revise;
+mod route;
+mod sample;
+mod secret;
+mod selector;
+
+pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
+pub use document::{Endpoints, InvalidRouting, Routing};
+pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointKind, FileSettings};
+pub use lane::{Failure, FailureKind, Health, LaneId, LaneRecord, LaneStart, Seal, SetAside};
+pub use message::{Message, RoutedMessage, twin_for_conditions};
+pub use revise::HubRouting;
+pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteSource};
+pub use sample::Sample;
+pub use secret::{MASK, Secret};
+pub use selector::Selector;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+//! The language of routes' conditions: one three-valued expression over a message and its sender's twin.
+//!
+//! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". `docs/conditions.md` has the rules.
+
+mod evaluate;
+mod expression;
+mod function;
+mod lexer;
+mod parser;
+mod value;
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use serde::Serialize;
+use serde_json::Value as Json;
+
+use crate::limits::MAX_CONDITION_BYTES;
+use expression::Expression;
+use value::Value;
+
+/// A condition whose syntax and types were checked.
+#[derive(Debug, Clone)]
+pub struct Condition {
+    expression: Expression,
+    reads_twin: bool,
+}
+
+/// What a condition reads of a message. Names are compared without case.
+pub trait Subject {
+    fn application_property(&self, name: &str) -> Option<&str>;
+
+    /// By its name in conditions, without the `$`.
+    fn system_property(&self, name: &str) -> Option<Cow<'_, str>>;
+
+    /// The body, if content type and encoding declare it JSON and it is.
+    fn json_body(&self) -> Option<&Json>;
+}
+
+/// The result of a condition. Only `True` routes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Truth {
+    True,
+    False,
+    Undefined,
+}
+
+/// Why a text is no condition, and where.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {}, column {}: {message}", start.line, start.column)]
+pub struct InvalidCondition {
+    pub message: String,
+    pub start: Place,
+    /// Just past the last character at fault.
+    pub end: Place,
+}
+
+/// A place in a condition; lines and characters count from 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct Place {
+    pub line: usize,
+    pub column: usize,
+}
+
+/// An error with its range of bytes.
+#[derive(Debug)]
+struct Fault(String, Range<usize>);
+
+impl Condition {
+    /// An empty text is true.
+    ///
+    /// # Errors
+    /// The first fault of syntax or type.
+    pub fn parse(text: &str) -> Result<Self, InvalidCondition> {
+        let parsed = if text.len() > MAX_CONDITION_BYTES {
+            let message = format!("a condition has at most {MAX_CONDITION_BYTES} bytes");
+            Err(Fault(message, 0..0))
+        } else {
+            lexer::tokenize(text).and_then(|tokens| parser::parse(text, &tokens))
+        };
+        parsed.map_err(|Fault(message, range)| InvalidCondition {
+            message,
+            start: Place::after(&text[..range.start]),
+            end: Place::after(&text[..range.end]),
+        })
+    }
+
+    /// Whether it names `$twin`.
+    pub fn reads_twin(&self) -> bool {
+        self.reads_twin
+    }
+
+    /// `twin` is as [`twin_for_conditions`](super::twin_for_conditions) gives it, or null.
+    pub fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
+        match self.expression.evaluate(subject, twin) {
+            Value::Bool(true) => Truth::True,
+            Value::Bool(false) | Value::Null => Truth::False,
+            _ => Truth::Undefined,
+        }
+    }
+
+    /// The value in a twin, if the whole condition is a path that begins with `$twin`.
+    pub(super) fn twin_value<'t>(&self, twin: &'t Json) -> Option<&'t Json> {
+        match &self.expression {
+            Expression::Twin(path) => evaluate::follow(twin, path, true),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_twin_path(&self) -> bool {
+        matches!(self.expression, Expression::Twin(_))
+    }
+}
+
+impl Place {
+    fn after(text: &str) -> Self {
+        let last_line = text.rsplit('\n').next().unwrap_or_default();
+        Self {
+            line: text.matches('\n').count() + 1,
+            column: last_line.chars().count() + 1,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,126 @@
+//! Evaluates the tree of a condition.
+
+use std::cmp::Ordering;
+use std::mem::discriminant;
+
+use serde_json::Value as Json;
+
+use super::Subject;
+use super::expression::{Expression, Operator, Step};
+use super::value::Value;
+
+impl Expression {
+    pub(super) fn evaluate<'a>(&'a self, subject: &'a impl Subject, twin: &'a Json) -> Value<'a> {
+        let value = match self {
+            Self::Constant(Value::Text(text)) => Some(Value::text(&**text)),
+            Self::Constant(value) => Some(value.clone()),
+            Self::Application(name) => subject.application_property(name).map(Value::text),
+            Self::System(name) => subject.system_property(name).map(Value::Text),
+            Self::SystemOrApplication(name) => {
+                let system = subject.system_property(&name[1..]).map(Value::Text);
+                system.or_else(|| subject.application_property(name).map(Value::text))
+            }
+            Self::Body(path) => {
+                let found = subject
+                    .json_body()
+                    .and_then(|body| follow(body, path, false));
+                found.map(Value::of_json)
+            }
+            Self::Twin(path) => follow(twin, path, true).map(Value::of_json),
+            Self::Not(operand) => match operand.evaluate(subject, twin) {
+                Value::Bool(truth) => Some(Value::Bool(!truth)),
+                _ => None,
+            },
+            Self::Negate(operand) => match operand.evaluate(subject, twin) {
+                Value::Number(number) => Some(Value::Number(-number)),
+                _ => None,
+            },
+            Self::Chain(first, links) => {
+                let first = first.evaluate(subject, twin);
+                Some(links.iter().fold(first, |left, (operator, right)| {
+                    match operator.is_decided_by(&left) {
+                        true => left,
+                        false => operator.apply(left, right.evaluate(subject, twin)),
+                    }
+                }))
+            }
+            Self::Call(function, arguments) => {
+                let values = arguments.iter().map(|one| one.evaluate(subject, twin));
+                function.apply(&values.collect::<Vec<_>>())
+            }
+        };
+        value.unwrap_or(Value::Undefined)
+    }
+}
+
+/// The value at the end of a path. With `any_case`, the exact spelling of a name goes first.
+pub(super) fn follow<'j>(root: &'j Json, path: &[Step], any_case: bool) -> Option<&'j Json> {
+    path.iter().try_fold(root, |value, step| match step {
+        Step::Index(index) => value.get(index),
+        Step::Member(name) => value.get(name).or_else(|| {
+            let mut members = value.as_object().filter(|_| any_case)?.iter();
+            members.find_map(|(key, value)| key.eq_ignore_ascii_case(name).then_some(value))
+        }),
+    })
+}
+
+impl Operator {
+    /// Whether the left operand is the result, whatever the right one is.
+    fn is_decided_by(self, left: &Value<'_>) -> bool {
+        match self {
+            Self::Coalesce => *left != Value::Undefined,
+            Self::Or => *left == Value::Bool(true),
+            Self::And => *left == Value::Bool(false),
+            _ => false,
+        }
+    }
+
+    fn apply<'a>(self, left: Value<'a>, right: Value<'a>) -> Value<'a> {
+        let ordered = |holds: fn(Ordering) -> bool| order(&left, &right).map(holds);
+        let arithmetic = |compute: fn(f64, f64) -> f64| match (&left, &right) {
+            (Value::Number(left), Value::Number(right)) => Value::number(compute(*left, *right)),
+            _ => Value::Undefined,
+        };
+        let truth = match self {
+            Self::Coalesce => return right,
+            Self::Or | Self::And if self.is_decided_by(&right) => return right,
+            Self::Or | Self::And => match (&left, &right) {
+                (Value::Bool(_), Value::Bool(right)) => Some(*right),
+                _ => None,
+            },
+            Self::Equal => equal(&left, &right),
+            Self::NotEqual => equal(&left, &right).map(|equal| !equal),
+            Self::Less => ordered(Ordering::is_lt),
+            Self::LessOrEqual => ordered(Ordering::is_le),
+            Self::Greater => ordered(Ordering::is_gt),
+            Self::GreaterOrEqual => ordered(Ordering::is_ge),
+            Self::Concatenate => return left.concatenate(&right),
+            Self::Add => return arithmetic(|left, right| left + right),
+            Self::Subtract => return arithmetic(|left, right| left - right),
+            Self::Multiply => return arithmetic(|left, right| left * right),
+            Self::Divide => return arithmetic(|left, right| left / right),
+            Self::Remainder => return arithmetic(|left, right| left % right),
+        };
+        truth.map_or(Value::Undefined, Value::Bool)
+    }
+}
+
+fn equal(left: &Value<'_>, right: &Value<'_>) -> Option<bool> {
+    match (left, right) {
+        (Value::Undefined, _) | (_, Value::Undefined) => None,
+        _ if discriminant(left) != discriminant(right) => Some(false),
+        (Value::Array | Value::Object, _) => None,
+        _ => Some(left == right),
+    }
+}
+
+fn order(left: &Value<'_>, right: &Value<'_>) -> Option<Ordering> {
+    match (left, right) {
+        (Value::Number(left), Value::Number(right)) => left.partial_cmp(right),
+        (Value::Text(left), Value::Text(right)) => {
+            Some(left.encode_utf16().cmp(right.encode_utf16()))
+        }
+        (Value::Bool(left), Value::Bool(right)) => Some(left.cmp(right)),
+        _ => None,
+    }
+}

@@ -1,0 +1,80 @@
+//! The tree of a condition.
+
+use super::function::Function;
+use super::value::{Type, Value};
+
+#[derive(Debug, Clone)]
+pub(super) enum Expression {
+    Constant(Value<'static>),
+    /// `name`
+    Application(String),
+    /// `$name`, stored with its `$`: the system property, or else the application property of that name.
+    SystemOrApplication(String),
+    /// `{$name}`
+    System(String),
+    Body(Vec<Step>),
+    Twin(Vec<Step>),
+    Not(Box<Expression>),
+    Negate(Box<Expression>),
+    /// Operators of one precedence, applied from the left. A list, so that a long chain makes no deep tree.
+    Chain(Box<Expression>, Vec<(Operator, Expression)>),
+    Call(&'static Function, Vec<Expression>),
+}
+
+/// One step of a path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Step {
+    Member(String),
+    Index(usize),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Operator {
+    Coalesce,
+    Or,
+    And,
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+    Add,
+    Subtract,
+    Concatenate,
+    Multiply,
+    Divide,
+    Remainder,
+}
+
+impl Operator {
+    /// The precedence of `NOT`, which stands between `AND` and `=` as in SQL.
+    pub(super) const NOT: u8 = 3;
+    /// The precedence of a sign.
+    pub(super) const SIGN: u8 = 8;
+
+    /// Higher binds tighter.
+    pub(super) fn precedence(self) -> u8 {
+        match self {
+            Self::Coalesce => 0,
+            Self::Or => 1,
+            Self::And => 2,
+            Self::Equal | Self::NotEqual => 4,
+            Self::Less | Self::LessOrEqual | Self::Greater | Self::GreaterOrEqual => 5,
+            Self::Add | Self::Subtract | Self::Concatenate => 6,
+            Self::Multiply | Self::Divide | Self::Remainder => 7,
+        }
+    }
+
+    /// The type of both operands and of the result; none for comparisons and `??`.
+    pub(super) fn operand_type(self) -> Option<Type> {
+        match self {
+            Self::Or | Self::And => Some(Type::Bool),
+            Self::Concatenate => Some(Type::Text),
+            Self::Add | Self::Subtract | Self::Multiply | Self::Divide | Self::Remainder => {
+                Some(Type::Number)
+            }
+            _ => None,
+        }
+    }
+}

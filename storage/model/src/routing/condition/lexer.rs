@@ -1,0 +1,159 @@
+//! Splits a condition into tokens.
+//!
+//! A name may hold almost any character, so `a-1` is a name and arithmetic needs blanks.
+
+use std::ops::Range;
+
+use super::Fault;
+use super::expression::Operator;
+use crate::text::is_blank;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Token<'t> {
+    /// A name, a keyword or the members of a path.
+    Word(&'t str),
+    Number(f64),
+    Text(String),
+    Operator(Operator),
+    /// One of `(),[]{}`.
+    Punctuation(char),
+}
+
+/// A token with its range of bytes.
+pub(super) type Spanned<'t> = (Token<'t>, Range<usize>);
+
+/// Longer ones first.
+const OPERATORS: &[(&str, Operator)] = &[
+    ("??", Operator::Coalesce),
+    ("||", Operator::Concatenate),
+    ("!=", Operator::NotEqual),
+    ("<>", Operator::NotEqual),
+    ("<=", Operator::LessOrEqual),
+    (">=", Operator::GreaterOrEqual),
+    ("=", Operator::Equal),
+    ("<", Operator::Less),
+    (">", Operator::Greater),
+    ("+", Operator::Add),
+    ("-", Operator::Subtract),
+    ("*", Operator::Multiply),
+    ("/", Operator::Divide),
+    ("%", Operator::Remainder),
+];
+const NOT_IN_NAMES: &str = "()<>@,;:\\\"'/[]?={}‘’“”„";
+/// What other languages write, and what this one has instead.
+const FOREIGN: &[(&str, &str)] = &[("==", "="), ("&&", "AND")];
+
+pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Fault> {
+    let (mut tokens, mut at) = (Vec::new(), 0);
+    while let Some(first) = text[at..].chars().next() {
+        let rest = &text[at..];
+        if is_blank(first) {
+            at += first.len_utf8();
+        } else if let Some(comment) = rest.strip_prefix("/*") {
+            let open = || Fault("the comment has no end".into(), at..at + 2);
+            at += comment.find("*/").ok_or_else(open)? + 4;
+        } else {
+            let (token, length) = token(rest, first).map_err(|Fault(message, range)| {
+                Fault(message, at + range.start..at + range.end)
+            })?;
+            tokens.push((token, at..at + length));
+            at += length;
+        }
+    }
+    Ok(tokens)
+}
+
+/// The token at the front of `rest`, with its length.
+fn token(rest: &str, first: char) -> Result<(Token<'_>, usize), Fault> {
+    if let Some((wrong, right)) = FOREIGN.iter().find(|(wrong, _)| rest.starts_with(wrong)) {
+        return Err(Fault(format!("write {right} for {wrong}"), 0..wrong.len()));
+    }
+    if let Some((sign, operator)) = OPERATORS.iter().find(|(sign, _)| rest.starts_with(sign)) {
+        return Ok((Token::Operator(*operator), sign.len()));
+    }
+    let refuse = |message: String| Err(Fault(message, 0..first.len_utf8()));
+    match first {
+        '(' | ')' | ',' | '[' | ']' | '{' | '}' => Ok((Token::Punctuation(first), 1)),
+        '\'' | '"' => quoted(rest, first),
+        '‘' | '’' | '“' | '”' | '„' => {
+            refuse(format!("write a straight quote for {first}"))
+        }
+        _ if NOT_IN_NAMES.contains(first) => refuse(format!("{first} has no meaning here")),
+        _ => Ok(word(rest)),
+    }
+}
+
+fn word(rest: &str) -> (Token<'_>, usize) {
+    let ends = |(at, character): &(usize, char)| {
+        is_blank(*character)
+            || NOT_IN_NAMES.contains(*character)
+            || ["!=", "||"]
+                .iter()
+                .any(|sign| rest[*at..].starts_with(sign))
+    };
+    let length = rest
+        .char_indices()
+        .find(ends)
+        .map_or(rest.len(), |(at, _)| at);
+    let word = &rest[..length];
+    let token = match number(word) {
+        Some(number) => Token::Number(number),
+        None if word.eq_ignore_ascii_case("and") => Token::Operator(Operator::And),
+        None if word.eq_ignore_ascii_case("or") => Token::Operator(Operator::Or),
+        None => Token::Word(word),
+    };
+    (token, length)
+}
+
+fn number(word: &str) -> Option<f64> {
+    if let Some(digits) = word.strip_prefix("0x").or(word.strip_prefix("0X")) {
+        return u64::from_str_radix(digits, 16)
+            .ok()
+            .map(|whole| whole as f64);
+    }
+    let begins_with_digit = word.starts_with(|first: char| first.is_ascii_digit());
+    word.parse().ok().filter(|_| begins_with_digit)
+}
+
+fn quoted(rest: &str, quote: char) -> Result<(Token<'_>, usize), Fault> {
+    // As UTF-16, because two escapes may make one character.
+    let mut units = Vec::new();
+    let mut characters = rest.char_indices().skip(1);
+    while let Some((at, character)) = characters.next() {
+        if character == quote {
+            return Ok((Token::Text(String::from_utf16_lossy(&units)), at + 1));
+        }
+        if character != '\\' {
+            units.extend_from_slice(character.encode_utf16(&mut [0; 2]));
+            continue;
+        }
+        let unit = match characters.next().map(|(_, escaped)| escaped) {
+            Some(plain @ ('\'' | '"' | '\\' | '/')) => Some(plain as u16),
+            Some('b') => Some(8),
+            Some('t') => Some(9),
+            Some('n') => Some(10),
+            Some('f') => Some(12),
+            Some('r') => Some(13),
+            Some('u') => {
+                let digits: String = characters
+                    .by_ref()
+                    .take(4)
+                    .map(|(_, digit)| digit)
+                    .collect();
+                u16::from_str_radix(&digits, 16).ok()
+            }
+            _ => None,
+        };
+        let unknown = || {
+            Fault(
+                r"unknown escape; write \\ for a backslash".into(),
+                at..at + 1,
+            )
+        };
+        units.push(unit.ok_or_else(unknown)?);
+    }
+    Err(Fault(
+        format!("the text has no closing {quote}"),
+        0..rest.len(),
+    ))
+}

@@ -1,0 +1,318 @@
+//! Builds the tree of a condition by precedence climbing, and checks its types on the way.
+
+use std::ops::Range;
+
+use super::expression::{Expression, Operator, Step};
+use super::function::Function;
+use super::lexer::{Spanned, Token};
+use super::value::{Type, Value};
+use super::{Condition, Fault};
+use crate::limits::MAX_CONDITION_DEPTH;
+
+const RESERVED: [&str; 4] = ["select", "from", "where", "into"];
+/// Operators of SQL that this language lacks, with what to write.
+const MISSING: [(&str, &str); 3] = [
+    ("in", "write a = 'x' OR a = 'y'"),
+    ("like", "use starts_with, ends_with or contains"),
+    ("is", "use is_null or is_defined"),
+];
+
+struct Parser<'p> {
+    text: &'p str,
+    rest: &'p [Spanned<'p>],
+    /// Where the last token that was taken ends.
+    end: usize,
+    depth: usize,
+    reads_twin: bool,
+}
+
+/// An expression with its type and its range of bytes.
+struct Typed(Expression, Type, Range<usize>);
+
+pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, Fault> {
+    let mut parser = Parser {
+        text,
+        rest: tokens,
+        end: 0,
+        depth: 0,
+        reads_twin: false,
+    };
+    let expression = match tokens {
+        [] => Expression::Constant(Value::Bool(true)),
+        _ => parser.binary(0)?.0,
+    };
+    if !parser.rest.is_empty() {
+        return Err(parser.expected("an operator"));
+    }
+    Ok(Condition {
+        expression,
+        reads_twin: parser.reads_twin,
+    })
+}
+
+impl<'p> Parser<'p> {
+    fn peek(&self) -> Option<&'p Token<'p>> {
+        self.rest.first().map(|(token, _)| token)
+    }
+
+    fn next_range(&self) -> Range<usize> {
+        let first = self.rest.first();
+        first.map_or(self.end..self.end, |(_, range)| range.clone())
+    }
+
+    fn advance(&mut self) {
+        self.end = self.next_range().end;
+        self.rest = self.rest.get(1..).unwrap_or_default();
+    }
+
+    fn accept(&mut self, sign: char) -> bool {
+        let found = self.peek() == Some(&Token::Punctuation(sign));
+        if found {
+            self.advance();
+        }
+        found
+    }
+
+    fn require(&mut self, sign: char) -> Result<(), Fault> {
+        match self.accept(sign) {
+            true => Ok(()),
+            false => Err(self.expected(&sign.to_string())),
+        }
+    }
+
+    fn expected(&self, what: &str) -> Fault {
+        let found = &self.text[self.next_range()];
+        let missing = MISSING
+            .iter()
+            .find(|(word, _)| word.eq_ignore_ascii_case(found));
+        let message = match missing {
+            Some((_, instead)) => format!("there is no operator {found}: {instead}"),
+            None if found.is_empty() => format!("expected {what}, but the condition ends"),
+            None => format!("expected {what}, found {found}"),
+        };
+        Fault(message, self.next_range())
+    }
+
+    /// An operand, and all operators behind it of at least this precedence.
+    fn binary(&mut self, loosest: u8) -> Result<Typed, Fault> {
+        let Typed(first, mut type_so_far, Range { start, .. }) = self.unary()?;
+        let mut links = Vec::new();
+        while let Some(Token::Operator(operator)) = self.peek()
+            && operator.precedence() >= loosest
+        {
+            let left = start..self.end;
+            self.advance();
+            let right = self.binary(operator.precedence() + 1)?;
+            type_so_far = match operator.operand_type() {
+                Some(wanted) => {
+                    self.check(type_so_far, wanted, left)?;
+                    self.check(right.1, wanted, right.2)?;
+                    wanted
+                }
+                None if *operator != Operator::Coalesce => {
+                    check_comparable(type_so_far, right.1, start..self.end)?;
+                    Type::Bool
+                }
+                None if type_so_far == right.1 => type_so_far,
+                None => Type::Any,
+            };
+            links.push((*operator, right.0));
+        }
+        let expression = match links.is_empty() {
+            true => first,
+            false => Expression::Chain(Box::new(first), links),
+        };
+        Ok(Typed(expression, type_so_far, start..self.end))
+    }
+
+    fn unary(&mut self) -> Result<Typed, Fault> {
+        let range = self.next_range();
+        if self.depth > MAX_CONDITION_DEPTH {
+            let message = format!("a condition nests at most {MAX_CONDITION_DEPTH} deep");
+            return Err(Fault(message, range));
+        }
+        self.depth += 1;
+        let (expression, own_type) = match self.peek() {
+            Some(Token::Word(word)) if word.eq_ignore_ascii_case("not") => {
+                let operand = self.prefixed(Operator::NOT, Type::Bool)?;
+                (Expression::Not(Box::new(operand)), Type::Bool)
+            }
+            Some(Token::Operator(Operator::Subtract)) => {
+                let operand = self.prefixed(Operator::SIGN, Type::Number)?;
+                (Expression::Negate(Box::new(operand)), Type::Number)
+            }
+            Some(Token::Operator(Operator::Add)) => {
+                (self.prefixed(Operator::SIGN, Type::Number)?, Type::Number)
+            }
+            _ => self.primary()?,
+        };
+        self.depth -= 1;
+        Ok(Typed(expression, own_type, range.start..self.end))
+    }
+
+    /// The operand behind the next token.
+    fn prefixed(&mut self, precedence: u8, wanted: Type) -> Result<Expression, Fault> {
+        self.advance();
+        let Typed(operand, found, range) = self.binary(precedence)?;
+        self.check(found, wanted, range)?;
+        Ok(operand)
+    }
+
+    fn primary(&mut self) -> Result<(Expression, Type), Fault> {
+        if self.accept('(') {
+            let Typed(inner, inner_type, _) = self.binary(0)?;
+            self.require(')')?;
+            return Ok((inner, inner_type));
+        }
+        if self.accept('{') {
+            return self.system_property();
+        }
+        let (value, own_type) = match self.peek() {
+            Some(Token::Number(number)) => (Value::Number(*number), Type::Number),
+            Some(Token::Text(text)) => (Value::text(text.clone()), Type::Text),
+            Some(Token::Word(word)) => match word.to_ascii_lowercase().as_str() {
+                "true" => (Value::Bool(true), Type::Bool),
+                "false" => (Value::Bool(false), Type::Bool),
+                "null" => (Value::Null, Type::Any),
+                "undefined" => (Value::Undefined, Type::Any),
+                lower if RESERVED.contains(&lower) => {
+                    let message = format!("a condition is one expression, without {word}");
+                    return Err(Fault(message, self.next_range()));
+                }
+                _ => return self.named(word),
+            },
+            _ => return Err(self.expected("a value")),
+        };
+        self.advance();
+        Ok((Expression::Constant(value), own_type))
+    }
+
+    /// The rest of `{$name}`.
+    fn system_property(&mut self) -> Result<(Expression, Type), Fault> {
+        let name = match self.peek() {
+            Some(Token::Word(word)) => word.strip_prefix('$'),
+            _ => None,
+        };
+        let name = name.ok_or_else(|| self.expected("a system property such as $contentType"))?;
+        self.advance();
+        self.require('}')?;
+        Ok((Expression::System(name.to_owned()), Type::Text))
+    }
+
+    /// A call, a path or a property.
+    fn named(&mut self, word: &str) -> Result<(Expression, Type), Fault> {
+        let range = self.next_range();
+        self.advance();
+        if self.accept('(') {
+            return self.call(word, range);
+        }
+        let (root, members) = word.split_at(word.find('.').unwrap_or(word.len()));
+        if root.eq_ignore_ascii_case("$body") {
+            let path = self.path(members, range.start)?;
+            let expression = match path.first() {
+                Some(Step::Member(_)) => Expression::Body(path),
+                _ => Expression::Constant(Value::Undefined),
+            };
+            return Ok((expression, Type::Any));
+        }
+        if root.eq_ignore_ascii_case("$twin") {
+            let path = self.path(members, range.start)?;
+            if !is_in_twin_section(&path) {
+                let message = "a path into the twin begins with $twin.tags, \
+                               $twin.properties.desired or $twin.properties.reported";
+                return Err(Fault(message.into(), range.start..self.end));
+            }
+            self.reads_twin = true;
+            return Ok((Expression::Twin(path), Type::Any));
+        }
+        let expression = match word.starts_with('$') {
+            true => Expression::SystemOrApplication(word.to_owned()),
+            false => Expression::Application(word.to_owned()),
+        };
+        Ok((expression, Type::Text))
+    }
+
+    /// `members` is `.a.b` or empty; indexes and further members may follow.
+    fn path(&mut self, members: &str, start: usize) -> Result<Vec<Step>, Fault> {
+        let (mut path, mut members) = (Vec::new(), members);
+        loop {
+            for name in members.split('.').skip(1) {
+                if name.is_empty() {
+                    return Err(Fault(
+                        "a name is missing behind a dot".into(),
+                        start..self.end,
+                    ));
+                }
+                path.push(Step::Member(name.to_owned()));
+            }
+            if !self.accept('[') {
+                return Ok(path);
+            }
+            match self.peek() {
+                Some(Token::Number(index)) if index.fract() == 0.0 => {
+                    path.push(Step::Index(*index as usize));
+                }
+                _ => return Err(self.expected("a whole number")),
+            }
+            self.advance();
+            self.require(']')?;
+            members = match self.peek() {
+                Some(Token::Word(word)) if word.starts_with('.') => {
+                    self.advance();
+                    word
+                }
+                _ => "",
+            };
+        }
+    }
+
+    /// The rest of a call, behind its `(`.
+    fn call(&mut self, name: &str, range: Range<usize>) -> Result<(Expression, Type), Fault> {
+        let function = Function::named(name).map_err(|message| Fault(message, range.clone()))?;
+        let mut arguments = Vec::new();
+        while !self.accept(')') {
+            if !arguments.is_empty() && !self.accept(',') {
+                return Err(self.expected("a comma or )"));
+            }
+            let Typed(argument, found, at) = self.binary(0)?;
+            self.check(found, function.parameter(arguments.len()), at)?;
+            arguments.push(argument);
+        }
+        let wrong_count = |message| Fault(message, range.start..self.end);
+        function.check_count(arguments.len()).map_err(wrong_count)?;
+        Ok((Expression::Call(function, arguments), function.result))
+    }
+
+    fn check(&self, found: Type, wanted: Type, range: Range<usize>) -> Result<(), Fault> {
+        if found.fits(wanted) {
+            return Ok(());
+        }
+        let (written, hint) = (&self.text[range.clone()], hint(found, wanted));
+        let message = format!("{written} is {found}, but {wanted} is needed here{hint}");
+        Err(Fault(message, range))
+    }
+}
+
+fn check_comparable(left: Type, right: Type, range: Range<usize>) -> Result<(), Fault> {
+    if left.fits(right) {
+        return Ok(());
+    }
+    let hint = [hint(left, right), hint(right, left)].concat();
+    Err(Fault(
+        format!("{left} cannot be compared with {right}{hint}"),
+        range,
+    ))
+}
+
+fn hint(found: Type, wanted: Type) -> &'static str {
+    match (found, wanted) {
+        (Type::Text, Type::Number) => "; properties are always text, and as_number converts them",
+        (Type::Text, Type::Bool) => "; properties are always text, so compare them with 'true'",
+        _ => "",
+    }
+}
+
+fn is_in_twin_section(path: &[Step]) -> bool {
+    let is = |place: usize, wanted: &str| matches!(path.get(place), Some(Step::Member(name)) if name.eq_ignore_ascii_case(wanted));
+    is(0, "tags") || is(0, "properties") && (is(1, "desired") || is(1, "reported"))
+}

@@ -1,0 +1,83 @@
+//! Values while a condition is evaluated, and their types while it is parsed.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde_json::Value as Json;
+
+use crate::limits::MAX_CONDITION_TEXT_BYTES;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Value<'a> {
+    Undefined,
+    Null,
+    Bool(bool),
+    /// Never NaN.
+    Number(f64),
+    Text(Cow<'a, str>),
+    /// Paths reach into arrays and objects; nothing else reads their content.
+    Array,
+    Object,
+}
+
+/// What is known of a value when a condition is saved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Type {
+    Any,
+    Bool,
+    Number,
+    Text,
+}
+
+impl<'a> Value<'a> {
+    pub(super) fn number(number: f64) -> Self {
+        match number.is_nan() {
+            true => Self::Undefined,
+            false => Self::Number(number),
+        }
+    }
+
+    pub(super) fn text(text: impl Into<Cow<'a, str>>) -> Self {
+        Self::Text(text.into())
+    }
+
+    pub(super) fn of_json(json: &'a Json) -> Self {
+        match json {
+            Json::Null => Self::Null,
+            Json::Bool(truth) => Self::Bool(*truth),
+            Json::Number(number) => number.as_f64().map_or(Self::Undefined, Self::Number),
+            Json::String(text) => Self::text(text.as_str()),
+            Json::Array(_) => Self::Array,
+            Json::Object(_) => Self::Object,
+        }
+    }
+
+    /// Undefined unless both are text, and short enough together.
+    pub(super) fn concatenate(self, other: &Self) -> Self {
+        match (self, other) {
+            (Self::Text(one), Self::Text(other))
+                if one.len() + other.len() <= MAX_CONDITION_TEXT_BYTES =>
+            {
+                Self::text(one.into_owned() + other)
+            }
+            _ => Self::Undefined,
+        }
+    }
+}
+
+impl Type {
+    pub(super) fn fits(self, other: Self) -> bool {
+        self == other || self == Self::Any || other == Self::Any
+    }
+}
+
+impl fmt::Display for Type {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Any => "any value",
+            Self::Bool => "a truth value",
+            Self::Number => "a number",
+            Self::Text => "text",
+        })
+    }
+}

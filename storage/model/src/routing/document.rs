@@ -1,0 +1,222 @@
+//! The routing document: IoT Hub's `properties.routing`, with further kinds of endpoints.
+
+use std::collections::BTreeSet;
+
+use bincode::{Decode, Encode};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::endpoint::{Endpoint, EndpointKind};
+use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteSource};
+use crate::limits::{MAX_ENDPOINTS, MAX_ENRICHMENTS, MAX_ROUTES, MAX_ROUTING_NAME_CHARS};
+use crate::nearest::{Reach, nearest};
+
+const TAKEN_NAMES: [&str; 2] = [BUILT_IN_ENDPOINT, "fileNotifications"];
+
+/// All endpoints, routes and enrichments of a hub. It is always written as a whole.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Routing {
+    #[serde(deserialize_with = "null_as_default")]
+    pub endpoints: Endpoints,
+    #[serde(deserialize_with = "null_as_default")]
+    pub routes: Vec<Route>,
+    /// Takes the telemetry that no route matches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fallback_route: Option<Route>,
+    #[serde(deserialize_with = "null_as_default")]
+    pub enrichments: Vec<Enrichment>,
+}
+
+/// Why a routing document is refused. It never holds a secret.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidRouting(pub String);
+
+macro_rules! endpoint_lists {
+    ($($list:ident: $kind:ident,)*) => {
+        /// The endpoints, by kind.
+        #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+        #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+        pub struct Endpoints {
+            $(#[serde(deserialize_with = "null_as_default")] $list: Vec<Endpoint>,)*
+            #[serde(rename = "cosmosDBSqlContainers", skip_serializing, deserialize_with = "no_cosmos")]
+            cosmos: (),
+        }
+
+        impl Endpoints {
+            pub fn iter(&self) -> impl Iterator<Item = (EndpointKind, &Endpoint)> {
+                let lists = [$((EndpointKind::$kind, &self.$list),)*].into_iter();
+                lists.flat_map(|(kind, list)| list.iter().map(move |one| (kind, one)))
+            }
+
+            pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (EndpointKind, &mut Endpoint)> {
+                let lists = [$((EndpointKind::$kind, &mut self.$list),)*].into_iter();
+                lists.flat_map(|(kind, list)| list.iter_mut().map(move |one| (kind, one)))
+            }
+        }
+    };
+}
+
+endpoint_lists! {
+    event_hubs: EventHubs,
+    service_bus_queues: ServiceBusQueues,
+    service_bus_topics: ServiceBusTopics,
+    storage_containers: StorageContainers,
+    http: Http,
+    kafka: Kafka,
+    postgresql: Postgresql,
+    mqtt: Mqtt,
+    amqp: Amqp,
+    nats: Nats,
+    influxdb: Influxdb,
+    objects: Objects,
+}
+
+impl Endpoints {
+    /// Names are compared without case.
+    pub fn named(&self, name: &str) -> Option<(EndpointKind, &Endpoint)> {
+        self.iter()
+            .find(|(_, one)| one.name.eq_ignore_ascii_case(name))
+    }
+}
+
+impl Routing {
+    /// The routes, then the fallback.
+    pub fn all_routes(&self) -> impl Iterator<Item = &Route> {
+        self.routes.iter().chain(&self.fallback_route)
+    }
+
+    /// Whether an enabled route leads to the endpoint.
+    pub fn is_routed(&self, endpoint: &str) -> bool {
+        self.all_routes().any(|route| route.leads_to(endpoint))
+    }
+
+    /// Checks all but the endpoints' own members.
+    pub(super) fn validate(&self) -> Result<(), InvalidRouting> {
+        let endpoints = self.endpoints.iter().map(|(_, one)| one.name.as_str());
+        check_names("endpoint", endpoints, MAX_ENDPOINTS)?;
+        check_names(
+            "route",
+            self.routes.iter().map(|one| one.name.as_str()),
+            MAX_ROUTES,
+        )?;
+        let keys = self.enrichments.iter().map(|one| one.key.as_str());
+        check_names("enrichment", keys, MAX_ENRICHMENTS)?;
+        if let Some(taken) = TAKEN_NAMES
+            .iter()
+            .find(|name| self.endpoints.named(name).is_some())
+        {
+            return Err(InvalidRouting(format!(
+                "the hub itself has an endpoint named {taken}"
+            )));
+        }
+        for route in self.all_routes() {
+            self.check_route(route)
+                .map_err(InvalidRouting::about("route", &route.name))?;
+        }
+        for one in &self.enrichments {
+            self.check_enrichment(one)
+                .map_err(InvalidRouting::about("enrichment", &one.key))?;
+        }
+        Ok(())
+    }
+
+    fn check_route(&self, route: &Route) -> Result<(), String> {
+        if route.name == FALLBACK_NAME && route.source != RouteSource::DeviceMessages {
+            return Err("its source is DeviceMessages".into());
+        }
+        route
+            .compile()
+            .map_err(|error| format!("condition, {error}"))?;
+        match &route.endpoint_names[..] {
+            [name] if name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) => Ok(()),
+            [name] => self.check_endpoint_exists(name),
+            names => Err(format!(
+                "endpointNames needs exactly one name, not {}",
+                names.len()
+            )),
+        }
+    }
+
+    fn check_enrichment(&self, enrichment: &Enrichment) -> Result<(), String> {
+        if let Some(path) = enrichment.twin_path()
+            && !path.map_err(|error| error.message)?.is_twin_path()
+        {
+            return Err("a value that begins with $twin is one path and nothing else".into());
+        }
+        if enrichment.endpoint_names.is_empty() {
+            return Err("endpointNames is empty".into());
+        }
+        enrichment.endpoint_names.iter().try_for_each(|name| {
+            match name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) {
+                true => Err(
+                    "the endpoint events keeps messages as they were sent, without enrichments"
+                        .into(),
+                ),
+                false => self.check_endpoint_exists(name),
+            }
+        })
+    }
+
+    fn check_endpoint_exists(&self, name: &str) -> Result<(), String> {
+        if self.endpoints.named(name).is_some() {
+            return Ok(());
+        }
+        let known = self.endpoints.iter().map(|(_, one)| one.name.as_str());
+        Err(match nearest(name, known, Reach::Mistyped) {
+            Some(meant) => format!("there is no endpoint {name}, did you mean {meant}?"),
+            None => format!("there is no endpoint {name:.64}"),
+        })
+    }
+}
+
+impl InvalidRouting {
+    /// Puts the name of the thing at fault before a reason.
+    pub fn about(what: &str, name: &str) -> impl FnOnce(String) -> Self {
+        move |reason| Self(format!("{what} {name:.64}: {reason}"))
+    }
+}
+
+fn check_names<'n>(
+    what: &str,
+    names: impl Iterator<Item = &'n str>,
+    most: usize,
+) -> Result<(), InvalidRouting> {
+    let mut seen = BTreeSet::new();
+    for name in names {
+        let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
+        let reason = if name.is_empty()
+            || name.len() > MAX_ROUTING_NAME_CHARS
+            || !name.chars().all(is_allowed)
+        {
+            format!(
+                "{what} {name:.64}: a name has 1 to {MAX_ROUTING_NAME_CHARS} letters, digits and signs of -._"
+            )
+        } else if !seen.insert(name.to_ascii_lowercase()) {
+            format!("{what} {name}: the name is taken")
+        } else if seen.len() > most {
+            format!("a hub has at most {most} {what}s")
+        } else {
+            continue;
+        };
+        return Err(InvalidRouting(reason));
+    }
+    Ok(())
+}
+
+/// Azure's tools write null for a list that is empty.
+fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+fn no_cosmos<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+    match null_as_default::<D, Vec<IgnoredAny>>(deserializer)?.is_empty() {
+        true => Ok(()),
+        false => Err(serde::de::Error::custom(
+            "this hub cannot route to Cosmos DB",
+        )),
+    }
+}

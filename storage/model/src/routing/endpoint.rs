@@ -1,0 +1,145 @@
+//! An endpoint as the routing document has it. Its [kind](EndpointKind) says which members it may have.
+
+mod check;
+mod connection_parts;
+mod files;
+mod kind;
+mod secrets;
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer, Serialize};
+
+pub use connection_parts::ConnectionParts;
+pub use files::{Encoding, FileSettings};
+pub use kind::EndpointKind;
+
+use super::secret::Secret;
+use crate::time::Timestamp;
+
+macro_rules! endpoint {
+    ($($(#[$attribute:meta])* $member:ident $name:literal: $type:ty,)*) => {
+        /// Where routed messages go. The order of members is the encoding.
+        #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+        #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+        pub struct Endpoint {
+            pub name: String,
+            $(
+                $(#[$attribute])*
+                #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
+                pub $member: Option<$type>,
+            )*
+            // Azure's account of where its resource lives, which templates carry.
+            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            id: (),
+            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            subscription_id: (),
+            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            resource_group: (),
+            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            endpoint_uri: (),
+            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            identity: (),
+        }
+
+        impl Endpoint {
+            /// The names of the optional members that it has.
+            fn members(&self) -> impl Iterator<Item = &'static str> {
+                [$(self.$member.as_ref().map(|_| $name),)*].into_iter().flatten()
+            }
+        }
+    };
+}
+
+endpoint! {
+    /// Of Kafka and NATS, several with commas between. A webhook's query is a secret.
+    #[serde(serialize_with = "secrets::serialize_url")]
+    url "url": String,
+    #[serde(serialize_with = "secrets::serialize_connection_string")]
+    connection_string "connectionString": Secret,
+    authentication_type "authenticationType": String,
+    entity_path "entityPath": String,
+    container_name "containerName": String,
+    /// Of Kafka or MQTT.
+    topic "topic": String,
+    /// Of NATS.
+    subject "subject": String,
+    /// The target of an AMQP link.
+    address "address": String,
+    table "table": String,
+    measurement "measurement": String,
+    /// The address of a store that speaks S3, or stands in for Google's.
+    service_url "serviceUrl": String,
+    region "region": String,
+    username "username": String,
+    password "password": Secret,
+    /// Kafka's SASL mechanism.
+    mechanism "mechanism": String,
+    token "token": Secret,
+    /// The content of a NATS credentials file, or the key of a Google service account.
+    credentials "credentials": Secret,
+    signing_key "signingKey": Secret,
+    headers "headers": BTreeMap<String, Secret>,
+    /// PEM; trusted instead of the machine's authorities.
+    ca_certificate "caCertificate": String,
+    client_certificate "clientCertificate": String,
+    client_key "clientKey": Secret,
+    encoding "encoding": Encoding,
+    file_name_format "fileNameFormat": String,
+    batch_frequency_in_seconds "batchFrequencyInSeconds": u32,
+    max_chunk_size_in_bytes "maxChunkSizeInBytes": u64,
+    /// Events in one request to a webhook.
+    max_batch_size "maxBatchSize": u32,
+    /// Larger messages are set aside unsent.
+    max_message_size_in_bytes "maxMessageSizeInBytes": u32,
+    /// `earliest` or a time. A new value makes the endpoint begin there again.
+    start_at "startAt": String,
+    is_paused "isPaused": bool,
+}
+
+impl Endpoint {
+    /// The addresses in `url`.
+    ///
+    /// # Errors
+    /// One of them is no URL. The text does not repeat it.
+    pub fn urls(&self) -> Result<Vec<url::Url>, String> {
+        let given = self.url.as_deref().unwrap_or_default();
+        let is_list = ["kafka", "nats", "tls:"]
+            .iter()
+            .any(|scheme| given.starts_with(scheme));
+        let parts = given.split(|sign| is_list && sign == ',');
+        parts
+            .map(|part| {
+                part.trim()
+                    .parse()
+                    .map_err(|error| format!("url is no URL: {error}"))
+            })
+            .collect()
+    }
+
+    /// The time in `startAt`.
+    pub(super) fn start_time(&self) -> Result<Option<Timestamp>, String> {
+        match self.start_at.as_deref() {
+            None => Ok(None),
+            Some(word) if word.eq_ignore_ascii_case("earliest") => Ok(Some(Timestamp(0))),
+            Some(time) => Timestamp::parse_iso(time).map(Some).map_err(|_| {
+                format!(
+                    "startAt is earliest or a time such as 2026-05-01T10:00:00Z, not {time:.64}"
+                )
+            }),
+        }
+    }
+}
+
+/// As the document shows it, so without secrets.
+impl std::fmt::Debug for Endpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&serde_json::to_string(self).map_err(|_| std::fmt::Error)?)
+    }
+}
+
+fn pass_over<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+    IgnoredAny::deserialize(deserializer).map(drop)
+}

@@ -1,0 +1,89 @@
+//! The checks of an endpoint that hold for every kind. Those of one protocol stand with its sink.
+
+use percent_encoding::percent_decode_str;
+
+use super::{Endpoint, EndpointKind, FileSettings};
+use crate::routing::secret::Secret;
+use crate::text::tidy;
+
+impl Endpoint {
+    /// Removes what was copied along with addresses, and moves credentials out of the URL.
+    pub(in crate::routing) fn normalize(&mut self) {
+        if let Some(text) = &mut self.connection_string {
+            *text = Secret::new(tidy(text.expose()));
+        }
+        self.url = self.url.as_deref().map(|url| tidy(url).to_owned());
+        let Ok(mut urls) = self.urls() else { return };
+        let decoded = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        for url in &urls {
+            if !url.username().is_empty() {
+                self.username = Some(decoded(url.username()));
+            }
+            if let Some(password) = url.password() {
+                self.password = Some(Secret::new(decoded(password)));
+            }
+        }
+        for url in &mut urls {
+            // They fail for URLs without a host, which have no credentials.
+            let _ = (url.set_username(""), url.set_password(None));
+        }
+        self.url = Some(
+            urls.iter()
+                .map(url::Url::as_str)
+                .collect::<Vec<_>>()
+                .join(","),
+        );
+    }
+
+    pub(in crate::routing) fn validate(&self, kind: EndpointKind) -> Result<(), String> {
+        if let Some(given) = &self.authentication_type
+            && !given.eq_ignore_ascii_case("keyBased")
+        {
+            return Err(
+                "this hub has no managed identity: authenticationType must be keyBased".into(),
+            );
+        }
+        let is_foreign = |member: &&str| !kind.members().any(|own| own == *member);
+        if let Some(member) = self.members().find(is_foreign) {
+            let own: Vec<_> = kind.members().collect();
+            return Err(format!(
+                "{member} is not for this kind of endpoint, which has {}",
+                own.join(", ")
+            ));
+        }
+        let mut required = kind.shape().required.split_whitespace();
+        if let Some(member) = required.find(|member| !self.members().any(|own| own == *member)) {
+            return Err(format!("{member} is missing"));
+        }
+        if self.password.is_some() && self.username.is_none() {
+            return Err("a password needs a username".into());
+        }
+        if self.client_certificate.is_some() != self.client_key.is_some() {
+            return Err("clientCertificate and clientKey go together".into());
+        }
+        if self.url.is_some() {
+            self.check_urls(kind)?;
+        }
+        if kind.writes_files() {
+            FileSettings::of(self).validate()?;
+        }
+        self.start_time().map(drop)
+    }
+
+    fn check_urls(&self, kind: EndpointKind) -> Result<(), String> {
+        let schemes: Vec<_> = kind.shape().schemes.split_whitespace().collect();
+        let urls = self.urls().unwrap_or_default();
+        let fits = |url: &url::Url| {
+            schemes.contains(&url.scheme()) && url.scheme() == urls[0].scheme() && url.has_host()
+        };
+        if urls.is_empty() || !urls.iter().all(fits) {
+            let cause = self.urls().err().map(|cause| format!(" ({cause})"));
+            return Err(format!(
+                "url must begin with {}:// and a name{}",
+                schemes.join(":// or "),
+                cause.unwrap_or_default()
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,137 @@
+//! The settings of an endpoint that writes files, and the names of these.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+use super::Endpoint;
+use crate::id::PartitionId;
+use crate::routing::lane::Seal;
+
+const DEFAULT_NAME_FORMAT: &str = "{iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}";
+const TOKENS: [&str; 7] = [
+    "{iothub}",
+    "{partition}",
+    "{YYYY}",
+    "{MM}",
+    "{DD}",
+    "{HH}",
+    "{mm}",
+];
+/// IoT Hub begins at 60 s and 10 MiB.
+const SECONDS: RangeInclusive<u64> = 1..=720;
+const CHUNK_BYTES: RangeInclusive<u64> = 1 << 20..=500 << 20;
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+#[serde(try_from = "String")]
+pub enum Encoding {
+    Avro,
+    AvroDeflate,
+    #[serde(rename = "JSON")]
+    Json,
+}
+
+/// With IoT Hub's defaults for what an endpoint leaves out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FileSettings {
+    pub encoding: Encoding,
+    /// A file has the messages of at most this span, and is written when it is over.
+    pub span: Duration,
+    /// A file ends with the page of events in which it reaches this size.
+    pub max_bytes: u64,
+    name_format: String,
+}
+
+impl FileSettings {
+    pub fn of(endpoint: &Endpoint) -> Self {
+        let name_format = endpoint.file_name_format.as_deref();
+        Self {
+            encoding: endpoint.encoding.unwrap_or(Encoding::Avro),
+            span: Duration::from_secs(endpoint.batch_frequency_in_seconds.unwrap_or(300).into()),
+            max_bytes: endpoint.max_chunk_size_in_bytes.unwrap_or(300 << 20),
+            name_format: name_format.unwrap_or(DEFAULT_NAME_FORMAT).to_owned(),
+        }
+    }
+
+    /// The format's tokens are replaced by the time of the file's first event, in UTC. That event's number stands
+    /// before the extension, so that the files of one minute differ and sort.
+    pub fn file_name(&self, hub: &str, partition: PartitionId, seal: &Seal) -> String {
+        let (time, partition) = (
+            seal.first_enqueued_at.to_iso(),
+            format!("{:02}", partition.get()),
+        );
+        let values = [
+            hub,
+            &partition,
+            &time[..4],
+            &time[5..7],
+            &time[8..10],
+            &time[11..13],
+            &time[14..16],
+        ];
+        let (stem, extension) = match self.name_format.rsplit_once('.') {
+            Some((stem, extension)) if extension.chars().all(char::is_alphanumeric) => {
+                (stem, extension)
+            }
+            _ if self.encoding == Encoding::Json => (self.name_format.as_str(), "json"),
+            _ => (self.name_format.as_str(), "avro"),
+        };
+        let replace = |name: String, (token, value): (&&str, &str)| name.replace(token, value);
+        let stem = TOKENS.iter().zip(values).fold(stem.to_owned(), replace);
+        format!("{stem}-{:020}.{extension}", seal.first.get())
+    }
+
+    pub(super) fn validate(&self) -> Result<(), String> {
+        let ranges = [
+            ("batchFrequencyInSeconds", self.span.as_secs(), SECONDS),
+            ("maxChunkSizeInBytes", self.max_bytes, CHUNK_BYTES),
+        ];
+        for (member, value, range) in ranges {
+            if !range.contains(&value) {
+                return Err(format!(
+                    "{member} is {} to {}, not {value}",
+                    range.start(),
+                    range.end()
+                ));
+            }
+        }
+        if let Some(token) = TOKENS
+            .iter()
+            .find(|token| !self.name_format.contains(**token))
+        {
+            return Err(format!(
+                "fileNameFormat lacks {token}; it needs all of {}",
+                TOKENS.join(" ")
+            ));
+        }
+        let rest = TOKENS.iter().fold(self.name_format.clone(), |rest, token| {
+            rest.replace(token, "x")
+        });
+        let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "-._=/".contains(sign);
+        if !rest.chars().all(is_allowed)
+            || rest.split('/').any(|part| ["", ".", ".."].contains(&part))
+        {
+            let rule = "fileNameFormat is a relative path of its tokens, letters, digits and signs of -._=";
+            return Err(rule.into());
+        }
+        Ok(())
+    }
+}
+
+impl TryFrom<String> for Encoding {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "avro" => Ok(Self::Avro),
+            "avrodeflate" => Ok(Self::AvroDeflate),
+            "json" => Ok(Self::Json),
+            _ => Err(format!(
+                "encoding is Avro, AvroDeflate or JSON, not {text:.64}"
+            )),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The kinds of endpoints, and the members of each.
+
+use serde::{Deserialize, Serialize};
+
+/// Named as its list in the document.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum EndpointKind {
+    EventHubs,
+    ServiceBusQueues,
+    ServiceBusTopics,
+    StorageContainers,
+    Http,
+    Kafka,
+    Postgresql,
+    Mqtt,
+    Amqp,
+    Nats,
+    Influxdb,
+    Objects,
+}
+
+/// Lists of names with blanks between.
+pub(super) struct Shape {
+    pub(super) schemes: &'static str,
+    pub(super) required: &'static str,
+    optional: &'static str,
+}
+
+const OF_ALL: &str =
+    "caCertificate clientCertificate clientKey maxMessageSizeInBytes startAt isPaused";
+const OF_FILES: &str = "encoding fileNameFormat batchFrequencyInSeconds maxChunkSizeInBytes";
+
+impl EndpointKind {
+    pub fn writes_files(self) -> bool {
+        matches!(self, Self::StorageContainers | Self::Objects)
+    }
+
+    pub(super) fn shape(self) -> Shape {
+        let (schemes, required, optional) = match self {
+            Self::EventHubs | Self::ServiceBusQueues | Self::ServiceBusTopics => {
+                ("", "connectionString", "authenticationType entityPath")
+            }
+            Self::StorageContainers => ("", "connectionString containerName", "authenticationType"),
+            Self::Http => (
+                "https http",
+                "url",
+                "username password token headers signingKey maxBatchSize",
+            ),
+            Self::Kafka => ("kafkas kafka", "url topic", "username password mechanism"),
+            Self::Postgresql => ("postgresql postgres", "url username table", "password"),
+            Self::Mqtt => ("mqtts mqtt", "url topic", "username password encoding"),
+            Self::Amqp => ("amqps amqp", "url address", "username password"),
+            Self::Nats => (
+                "tls nats",
+                "url subject",
+                "username password token credentials",
+            ),
+            Self::Influxdb => ("https http", "url", "measurement username password token"),
+            Self::Objects => (
+                "s3 gs folder",
+                "url",
+                "serviceUrl region username password credentials",
+            ),
+        };
+        Shape {
+            schemes,
+            required,
+            optional,
+        }
+    }
+
+    /// All members that an endpoint of this kind may have, besides its name.
+    pub(super) fn members(self) -> impl Iterator<Item = &'static str> {
+        let shape = self.shape();
+        let of_files = if self.writes_files() { OF_FILES } else { "" };
+        let lists = [shape.required, shape.optional, of_files, OF_ALL];
+        lists.into_iter().flat_map(str::split_whitespace)
+    }
+}

@@ -1,0 +1,192 @@
+//! A lane is one endpoint in one partition: its place in the stream, and how it fares.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use serde::Serialize;
+
+use crate::limits::{MAX_FAILURE_REASON_CHARS, MAX_SET_ASIDE};
+use crate::sequence::SequenceNumber;
+use crate::time::Timestamp;
+
+/// A lane is dead after failing for this long, and degraded for this long after it has passed a message over.
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// The same in all partitions of a hub, and never used again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct LaneId(pub u64);
+
+/// Where an endpoint's lanes begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct LaneStart {
+    pub id: LaneId,
+    /// The first event is the first one enqueued at or after it.
+    pub from: Timestamp,
+}
+
+/// The replicated state of a lane.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LaneRecord {
+    /// Everything before it is delivered, set aside, lost or not meant for the endpoint.
+    pub next: SequenceNumber,
+    /// The file that is being completed.
+    pub seal: Option<Seal>,
+    pub last_attempt_at: Timestamp,
+    pub last_success_at: Timestamp,
+    /// The first failure since the last success.
+    pub failing_since: Option<Timestamp>,
+    pub last_failure: Option<(Timestamp, Failure)>,
+    /// The latest ones, oldest first.
+    pub set_aside: VecDeque<SetAside>,
+    pub set_aside_count: u64,
+    /// Events that retention took before the lane had read them.
+    pub lost_count: u64,
+    pub last_lost_at: Timestamp,
+}
+
+/// The range of events in a file. It is in the log before the file can be seen, so whoever writes the file, however
+/// late, gives it the same name and the same events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Seal {
+    pub first: SequenceNumber,
+    pub first_enqueued_at: Timestamp,
+    /// The first event of the next file.
+    pub end: SequenceNumber,
+}
+
+/// A message that its endpoint can never take. It stays in the stream.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct SetAside {
+    pub sequence: SequenceNumber,
+    pub at: Timestamp,
+    pub reason: String,
+}
+
+/// Why an endpoint takes nothing at the moment. The lane tries again.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+#[error("{reason}")]
+pub struct Failure {
+    pub kind: FailureKind,
+    /// Without secrets.
+    pub reason: String,
+    /// The pause that the endpoint has asked for.
+    pub retry_after: Option<Duration>,
+}
+
+/// IoT Hub's `lastKnownError`. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Encode, Decode)]
+pub enum FailureKind {
+    Transient,
+    Timeout,
+    Unauthorized,
+    NotFound,
+    Throttled,
+    InternalError,
+}
+
+/// IoT Hub's `healthStatus`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Health {
+    /// Nothing was tried yet.
+    Unknown,
+    Healthy,
+    /// Some lanes fail, or a message was set aside or lost within the last hour.
+    Degraded,
+    /// No lane has succeeded since the first one began to fail.
+    Unhealthy,
+    /// Unhealthy for an hour.
+    Dead,
+}
+
+impl LaneRecord {
+    /// Orders the records of one lane.
+    pub fn progress(&self) -> (SequenceNumber, bool) {
+        (self.next, self.seal.is_some())
+    }
+
+    pub fn note_success(&mut self, now: Timestamp) {
+        (self.last_attempt_at, self.last_success_at) = (now, now);
+        self.failing_since = None;
+    }
+
+    pub fn note_failure(&mut self, failure: Failure, now: Timestamp) {
+        self.last_attempt_at = now;
+        self.failing_since.get_or_insert(now);
+        self.last_failure = Some((now, failure));
+    }
+
+    pub fn note_set_aside(&mut self, sequence: SequenceNumber, reason: &str, at: Timestamp) {
+        if self
+            .set_aside
+            .iter()
+            .any(|known| known.sequence == sequence)
+        {
+            return;
+        }
+        if self.set_aside.len() == MAX_SET_ASIDE {
+            self.set_aside.pop_front();
+        }
+        let reason = shorten(reason);
+        self.set_aside.push_back(SetAside {
+            sequence,
+            at,
+            reason,
+        });
+        self.set_aside_count += 1;
+    }
+
+    /// Moves to `begin` if retention has passed the lane.
+    pub fn skip_to(&mut self, begin: SequenceNumber, now: Timestamp) {
+        let lost = begin.get().saturating_sub(self.next.get());
+        if lost > 0 {
+            (self.next, self.last_lost_at) = (begin, now);
+            self.lost_count += lost;
+            // A sealed file may be there whole; its rest must not take its name.
+            self.seal = None;
+        }
+    }
+}
+
+impl Failure {
+    pub fn new(kind: FailureKind, reason: impl AsRef<str>) -> Self {
+        Self {
+            kind,
+            reason: shorten(reason.as_ref()),
+            retry_after: None,
+        }
+    }
+}
+
+impl Health {
+    /// Of an endpoint with these lanes.
+    pub fn of(lanes: &[&LaneRecord], now: Timestamp) -> Self {
+        let tried = lanes.iter().filter(|lane| !lane.last_attempt_at.is_never());
+        let first_failure = lanes.iter().filter_map(|lane| lane.failing_since).min();
+        let last_success = lanes.iter().map(|lane| lane.last_success_at).max();
+        let is_recent = |at: Timestamp| !at.is_never() && now.since(at) < HOUR;
+        let has_passed_over = |lane: &&LaneRecord| {
+            is_recent(lane.last_lost_at)
+                || lane.set_aside.back().is_some_and(|one| is_recent(one.at))
+        };
+        match first_failure {
+            Some(since) if last_success > Some(since) => Self::Degraded,
+            Some(since) if is_recent(since) => Self::Unhealthy,
+            Some(_) => Self::Dead,
+            None if lanes.iter().any(has_passed_over) => Self::Degraded,
+            None if tried.count() == 0 => Self::Unknown,
+            None => Self::Healthy,
+        }
+    }
+}
+
+/// One line of bounded length.
+fn shorten(reason: &str) -> String {
+    let words: Vec<_> = reason.split_whitespace().collect();
+    words
+        .join(" ")
+        .chars()
+        .take(MAX_FAILURE_REASON_CHARS)
+        .collect()
+}

@@ -1,0 +1,241 @@
+//! A stored event as conditions and endpoints see it.
+
+use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
+
+use serde_json::{Value as Json, json};
+
+use super::condition::Subject;
+use crate::event::{AuthMethod, Event, MessageSource, Record, RecordError, SystemProperty};
+use crate::id::{Generation, Identity, PartitionId};
+use crate::sequence::SequenceNumber;
+use crate::time::Timestamp;
+use crate::twin::{TwinRef, TwinSection};
+
+/// A decoded event with its place in the stream.
+#[derive(Debug)]
+pub struct Message {
+    pub partition: PartitionId,
+    pub sequence: SequenceNumber,
+    pub enqueued_at: Timestamp,
+    pub source: MessageSource,
+    pub sender: Identity,
+    pub event: Event,
+    generation: Generation,
+    auth: AuthMethod,
+    /// Parsed when the first condition names it.
+    body: OnceLock<Option<Json>>,
+}
+
+/// A message that a route has selected for one endpoint.
+#[derive(Debug, Clone)]
+pub struct RoutedMessage {
+    pub message: Arc<Message>,
+    /// They replace application properties of the same names.
+    pub enrichments: Vec<(String, String)>,
+}
+
+/// The encodings in which conditions read a body; the wide ones are little-endian.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum TextEncoding {
+    Utf8,
+    Utf16,
+    Utf32,
+}
+
+// === impl Message ===
+
+impl Message {
+    /// # Errors
+    /// The record is damaged.
+    pub fn decode(
+        partition: PartitionId,
+        sequence: SequenceNumber,
+        enqueued_at: Timestamp,
+        record: &Record,
+    ) -> Result<Self, RecordError> {
+        Ok(Self {
+            partition,
+            sequence,
+            enqueued_at,
+            source: record.source(),
+            sender: record.identity()?,
+            event: record.event()?,
+            generation: record.generation(),
+            auth: record.auth(),
+            body: OnceLock::new(),
+        })
+    }
+
+    /// `{partition}-{sequence}`: unique in its hub, and the same whenever it is sent again.
+    pub fn id(&self) -> String {
+        format!("{}-{}", self.partition, self.sequence)
+    }
+
+    /// The system properties under the names that conditions and files have for them.
+    pub fn system_properties(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
+        let vouched = VOUCHED
+            .iter()
+            .filter_map(|(name, read)| Some((*name, read(self)?)));
+        let sent = self.event.system.iter();
+        vouched.chain(sent.map(|(property, value)| (routing_name(*property), value.into())))
+    }
+
+    /// The body as text, if content type and encoding declare it JSON. It may still be none.
+    pub fn declared_json(&self) -> Option<Cow<'_, str>> {
+        let property = |name| self.event.system_property(name);
+        let encoding = declared_encoding(
+            property(SystemProperty::ContentType),
+            property(SystemProperty::ContentEncoding),
+        );
+        encoding?.decode(&self.event.body)
+    }
+
+    /// The body as text: in the declared encoding, or else in UTF-8.
+    pub fn text(&self) -> Option<Cow<'_, str>> {
+        let plain = || TextEncoding::Utf8.decode(&self.event.body);
+        self.declared_json().or_else(plain)
+    }
+}
+
+type ReadProperty = fn(&Message) -> Option<Cow<'_, str>>;
+
+/// The system properties that the hub vouches for.
+const VOUCHED: [(&str, ReadProperty); 5] = [
+    ("connectionDeviceId", |it| {
+        Some(it.sender.device.as_str().into())
+    }),
+    ("connectionModuleId", |it| {
+        Some(it.sender.module.as_ref()?.as_str().into())
+    }),
+    ("connectionAuthMethod", |it| Some(it.auth.json().into())),
+    ("connectionDeviceGenerationId", |it| {
+        Some(it.generation.to_string().into())
+    }),
+    ("enqueuedTime", |it| Some(it.enqueued_at.to_iso().into())),
+];
+
+/// Source: IoT Hub developer guide, "Create and read IoT Hub messages", keywords for routing queries.
+fn routing_name(property: SystemProperty) -> &'static str {
+    match property {
+        SystemProperty::MessageId => "messageId",
+        SystemProperty::CorrelationId => "correlationId",
+        SystemProperty::UserId => "userId",
+        SystemProperty::ContentType => "contentType",
+        SystemProperty::ContentEncoding => "contentEncoding",
+        other => other.name(),
+    }
+}
+
+impl Subject for Message {
+    fn application_property(&self, name: &str) -> Option<&str> {
+        let mut all = self.event.properties.iter();
+        let (_, value) = all.find(|(key, _)| key.eq_ignore_ascii_case(name))?;
+        Some(value.as_deref().unwrap_or_default())
+    }
+
+    fn system_property(&self, name: &str) -> Option<Cow<'_, str>> {
+        if let Some((_, read)) = VOUCHED
+            .iter()
+            .find(|(key, _)| key.eq_ignore_ascii_case(name))
+        {
+            return read(self);
+        }
+        let mut sent = self.event.system.iter();
+        let (_, value) = sent.find(|(key, _)| routing_name(*key).eq_ignore_ascii_case(name))?;
+        Some(value.into())
+    }
+
+    fn json_body(&self) -> Option<&Json> {
+        let parse = || serde_json::from_str(&self.declared_json()?).ok();
+        self.body.get_or_init(parse).as_ref()
+    }
+}
+
+// === impl RoutedMessage ===
+
+impl RoutedMessage {
+    /// Application properties, then enrichments. A property without a value is empty.
+    pub fn properties(&self) -> impl Iterator<Item = (&str, &str)> {
+        let added = self.enrichments.iter();
+        let added = added.map(|(key, value)| (key.as_str(), value.as_str()));
+        let own = self.message.event.properties.iter();
+        own.filter(|(name, _)| !self.is_enriched_with(name))
+            .map(|(name, value)| (name.as_str(), value.as_deref().unwrap_or_default()))
+            .chain(added)
+    }
+
+    /// As [`Event::size`], with the enrichments.
+    pub fn size(&self) -> usize {
+        let added = self.enrichments.iter();
+        self.message.event.size()
+            + added
+                .map(|(key, value)| key.len() + value.len())
+                .sum::<usize>()
+    }
+
+    fn is_enriched_with(&self, name: &str) -> bool {
+        self.enrichments
+            .iter()
+            .any(|(key, _)| key.eq_ignore_ascii_case(name))
+    }
+}
+
+impl std::ops::Deref for RoutedMessage {
+    type Target = Message;
+
+    fn deref(&self) -> &Message {
+        &self.message
+    }
+}
+
+// === impl TextEncoding ===
+
+/// The encoding of a body that these two properties declare to be JSON.
+pub(super) fn declared_encoding(
+    content_type: Option<&str>,
+    encoding: Option<&str>,
+) -> Option<TextEncoding> {
+    let media_type = content_type?.split(';').next()?.trim();
+    let known = [
+        ("utf-8", TextEncoding::Utf8),
+        ("utf-16", TextEncoding::Utf16),
+        ("utf-32", TextEncoding::Utf32),
+    ];
+    let encoding = encoding.filter(|_| media_type.eq_ignore_ascii_case("application/json"))?;
+    let mut known = known.into_iter();
+    known.find_map(|(name, known)| name.eq_ignore_ascii_case(encoding).then_some(known))
+}
+
+impl TextEncoding {
+    /// Without a byte order mark.
+    fn decode(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
+        const MARK: char = '\u{feff}';
+        let wide: String = match (self, bytes.as_chunks(), bytes.as_chunks()) {
+            (Self::Utf8, ..) => {
+                return Some(str::from_utf8(bytes).ok()?.trim_start_matches(MARK).into());
+            }
+            (Self::Utf16, (units, []), _) => {
+                let units = units.iter().copied().map(u16::from_le_bytes);
+                char::decode_utf16(units).collect::<Result<_, _>>().ok()?
+            }
+            (Self::Utf32, _, (units, [])) => {
+                let units = units.iter().copied().map(u32::from_le_bytes);
+                units.map(char::from_u32).collect::<Option<_>>()?
+            }
+            _ => return None,
+        };
+        Some(wide.trim_start_matches(MARK).to_owned().into())
+    }
+}
+
+/// The parts of a twin that `$twin` reaches.
+pub fn twin_for_conditions(twin: TwinRef<'_>) -> Json {
+    json!({
+        "tags": twin.section(TwinSection::Tags),
+        "properties": {
+            "desired": twin.section(TwinSection::Desired),
+            "reported": twin.section(TwinSection::Reported),
+        },
+    })
+}

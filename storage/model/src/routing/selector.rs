@@ -1,0 +1,141 @@
+//! Decides which messages one endpoint gets, and enriches them.
+
+use std::sync::Arc;
+
+use serde_json::Value as Json;
+
+use super::condition::{Condition, Truth};
+use super::document::Routing;
+use super::message::{Message, RoutedMessage};
+use super::route::{Enrichment, Route, names};
+use crate::event::MessageSource;
+
+/// The compiled routes and enrichments of one endpoint.
+#[derive(Debug)]
+pub struct Selector {
+    routes: Vec<CompiledRoute>,
+    /// If the fallback leads here: that route, and all enabled ones, none of which may match.
+    fallback: Option<(CompiledRoute, Vec<CompiledRoute>)>,
+    enrichments: Vec<CompiledEnrichment>,
+}
+
+#[derive(Debug)]
+struct CompiledRoute {
+    name: String,
+    source: MessageSource,
+    condition: Condition,
+}
+
+#[derive(Debug)]
+struct CompiledEnrichment {
+    key: String,
+    /// Also the value for a path that the twin lacks, as in IoT Hub.
+    text: String,
+    path: Option<Condition>,
+}
+
+impl Selector {
+    /// For an endpoint of a valid document; `hub` is the value of `$iothubname`.
+    pub fn new(routing: &Routing, endpoint: &str, hub: &str) -> Self {
+        let compile_all = |wanted: &dyn Fn(&Route) -> bool| {
+            let routes = routing.routes.iter().filter(|route| wanted(route));
+            routes.filter_map(CompiledRoute::new).collect::<Vec<_>>()
+        };
+        let fallback = routing
+            .fallback_route
+            .as_ref()
+            .filter(|route| route.leads_to(endpoint));
+        let enrichments = routing.enrichments.iter();
+        Self {
+            routes: compile_all(&|route| route.leads_to(endpoint)),
+            fallback: fallback
+                .and_then(CompiledRoute::new)
+                .map(|fallback| (fallback, compile_all(&|route| route.is_enabled))),
+            enrichments: enrichments
+                .filter(|one| names(&one.endpoint_names, endpoint))
+                .map(|one| CompiledEnrichment::new(one, hub))
+                .collect(),
+        }
+    }
+
+    /// Whether [`Selector::select`] needs the sender's twin.
+    pub fn reads_twin(&self) -> bool {
+        let of_fallback = self
+            .fallback
+            .iter()
+            .flat_map(|(own, all)| all.iter().chain([own]));
+        self.routes
+            .iter()
+            .chain(of_fallback)
+            .any(|route| route.condition.reads_twin())
+            || self.enrichments.iter().any(|one| one.path.is_some())
+    }
+
+    /// The message for this endpoint, once however many routes match. `on_undefined` is told each route of the
+    /// endpoint whose condition is undefined.
+    pub fn select(
+        &self,
+        message: &Arc<Message>,
+        twin: &Json,
+        mut on_undefined: impl FnMut(&str),
+    ) -> Option<RoutedMessage> {
+        let mut matches = |route: &CompiledRoute| {
+            let truth = route.evaluate(message, twin);
+            if truth == Truth::Undefined {
+                on_undefined(&route.name);
+            }
+            truth == Truth::True
+        };
+        let is_selected = self.routes.iter().any(&mut matches)
+            || self.fallback.as_ref().is_some_and(|(fallback, all)| {
+                all.iter()
+                    .all(|route| route.evaluate(message, twin) != Truth::True)
+                    && matches(fallback)
+            });
+        is_selected.then(|| RoutedMessage {
+            message: Arc::clone(message),
+            enrichments: self
+                .enrichments
+                .iter()
+                .map(|one| one.evaluate(twin))
+                .collect(),
+        })
+    }
+}
+
+impl CompiledRoute {
+    fn new(route: &Route) -> Option<Self> {
+        Some(Self {
+            name: route.name.clone(),
+            source: route.source.events(),
+            condition: route.compile().ok()?,
+        })
+    }
+
+    fn evaluate(&self, message: &Message, twin: &Json) -> Truth {
+        match self.source == message.source {
+            true => self.condition.evaluate(message, twin),
+            false => Truth::False,
+        }
+    }
+}
+
+impl CompiledEnrichment {
+    fn new(enrichment: &Enrichment, hub: &str) -> Self {
+        let names_hub = enrichment.value.eq_ignore_ascii_case("$iothubname");
+        Self {
+            key: enrichment.key.clone(),
+            text: if names_hub { hub } else { &enrichment.value }.to_owned(),
+            path: enrichment.twin_path().and_then(Result::ok),
+        }
+    }
+
+    fn evaluate(&self, twin: &Json) -> (String, String) {
+        let value = match self.path.as_ref().and_then(|path| path.twin_value(twin)) {
+            Some(Json::String(text)) => text.clone(),
+            Some(other) => other.to_string(),
+            None => self.text.clone(),
+        };
+        (self.key.clone(), value)
+    }
+}

@@ -1,0 +1,256 @@
+use super::*;
+
+fn with_secrets() -> Value {
+    json!({"endpoints": {
+        "eventHubs": [{"name": "a", "connectionString":
+            "Endpoint=sb://eh.example.com/;SharedAccessKeyName=send;SharedAccessKey=hush1=;EntityPath=t"}],
+        "http": [{"name": "b", "url": "https://example.com/in?code=hush2&hush7&empty=", "token": "hush3",
+                  "signingKey": "hush4", "headers": {"x-key": "hush5"}}],
+        "postgresql": [{"name": "c", "url": " postgresql://ada:hush%406@db/iot?sslmode=disable\r\n", "table": "t"}],
+    }})
+}
+
+#[test]
+fn secrets_are_never_shown_and_their_masks_mean_unchanged() {
+    let stored = first(with_secrets()).unwrap();
+    let shown = serde_json::to_value(&stored.document).unwrap();
+    assert!(!format!("{shown} {stored:?}").contains("hush"), "{shown}");
+    let lists = &shown["endpoints"];
+    assert_eq!(
+        lists["http"][0]["url"],
+        "https://example.com/in?code=****&****&empty="
+    );
+    assert_eq!(
+        lists["postgresql"][0]["url"],
+        "postgresql://db/iot?sslmode=disable"
+    );
+    assert_eq!(
+        lists["eventHubs"][0]["connectionString"],
+        "Endpoint=sb://eh.example.com/;SharedAccessKeyName=send;SharedAccessKey=****;EntityPath=t"
+    );
+    let (_, database) = stored.document.endpoints.named("C").unwrap();
+    assert_eq!(database.password.as_ref().unwrap().expose(), "hush@6");
+
+    assert_eq!(
+        database.redact("hush@6 at https://a/b?sig=x failed?"),
+        "**** at https://a/b failed?"
+    );
+
+    assert_eq!(
+        revise(&stored, shown.clone()).unwrap().document,
+        stored.document
+    );
+    assert_eq!(
+        first(shown).unwrap_err(),
+        "endpoint a: SharedAccessKey is ****, which means unchanged, but none is stored"
+    );
+}
+
+#[test]
+fn a_template_of_azure_is_read() {
+    let stored = first(json!({
+        "endpoints": {
+            "serviceBusQueues": null, "serviceBusTopics": [], "cosmosDBSqlContainers": [],
+            "storageContainers": [{
+                "name": "archive", "connectionString": "AccountName=a;AccountKey=aw==",
+                "containerName": "events", "encoding": "avrodeflate", "authenticationType": "keyBased",
+                "id": "7", "subscriptionId": "8", "resourceGroup": "g", "identity": null,
+            }],
+        },
+        "routes": [{"name": "r", "source": "twinchangeevents", "condition": null,
+                    "endpointNames": ["Archive"], "isEnabled": true}],
+        "fallbackRoute": {"name": "$fallback", "source": "DeviceMessages", "condition": "true",
+                          "endpointNames": ["events"], "isEnabled": true},
+        "enrichments": null,
+    }));
+    let sources = stored.unwrap().event_sources(EventSources::NONE);
+    assert_eq!(sources, EventSources::NONE.with(MessageSource::TwinChange));
+}
+
+#[test]
+fn a_fault_is_refused_with_its_cause() {
+    let endpoint = |kind: &str, members: Value| {
+        let mut endpoint = json!({"name": "e"});
+        endpoint
+            .as_object_mut()
+            .unwrap()
+            .extend(members.as_object().unwrap().clone());
+        json!({"endpoints": {kind: [endpoint]}})
+    };
+    let folder = |member: &str, value: Value| {
+        endpoint("objects", json!({"url": "folder://a", member: value}))
+    };
+    let with_hook = |member: &str, list: Value| json!({"endpoints": {"http": [hook("alarms")]}, member: [list]});
+    let enrichment = |value, to| {
+        with_hook(
+            "enrichments",
+            json!({"key": "k", "value": value, "endpointNames": [to]}),
+        )
+    };
+    let cases = [
+        (
+            with_hook("routes", route("r", "a = ", "alarms")),
+            "route r: condition, line 1, column 4: expected a value",
+        ),
+        (
+            with_hook("routes", route("r", "", "alarm")),
+            "there is no endpoint alarm, did you mean alarms?",
+        ),
+        (
+            with_hook("routes", json!({"name": "r"})),
+            "exactly one name, not 0",
+        ),
+        (
+            with_hook("routes", json!({"source": "DigitalTwinChangeEvents"})),
+            "has no source DigitalTwin",
+        ),
+        (enrichment("$twin.etag", "alarms"), "begins with $twin.tags"),
+        (
+            enrichment("$twin.tags.a = 1", "alarms"),
+            "one path and nothing else",
+        ),
+        (enrichment("x", "events"), "without enrichments"),
+        (
+            json!({"endpoints": {"http": [hook("a"), hook("A")]}}),
+            "endpoint A: the name is taken",
+        ),
+        (
+            json!({"endpoints": {"http": [hook("Events")]}}),
+            "an endpoint named events",
+        ),
+        (
+            endpoint("cosmosDBSqlContainers", json!({})),
+            "cannot route to Cosmos DB",
+        ),
+        (
+            endpoint("eventHubs", json!({"authenticationType": "identityBased"})),
+            "no managed identity",
+        ),
+        (
+            endpoint("kafka", json!({"url": "kafka://a:1"})),
+            "endpoint e: topic is missing",
+        ),
+        (
+            endpoint("kafka", json!({"url": "a:9092", "topic": "t"})),
+            "must begin with kafkas:// or kafka://",
+        ),
+        (
+            endpoint(
+                "kafka",
+                json!({"url": "kafkas://a,kafka://b", "topic": "t"}),
+            ),
+            "must begin with",
+        ),
+        (
+            endpoint("http", json!({"url": "http://a", "topic": "t"})),
+            "topic is not for this kind",
+        ),
+        (
+            endpoint("http", json!({"url": "http://a", "password": "p"})),
+            "needs a username",
+        ),
+        (
+            folder("startAt", json!("yesterday")),
+            "startAt is earliest or a time",
+        ),
+        (
+            folder("batchFrequencyInSeconds", json!(721)),
+            "is 1 to 720, not 721",
+        ),
+        (
+            folder("fileNameFormat", json!("{iothub}/{YYYY}")),
+            "lacks {partition}",
+        ),
+        (
+            folder(
+                "fileNameFormat",
+                json!("../{iothub}{partition}{YYYY}{MM}{DD}{HH}{mm}"),
+            ),
+            "a relative path",
+        ),
+    ];
+    for (document, cause) in cases {
+        let error = first(document).unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn counts_names_and_size_have_their_limits() {
+    let list = |count: usize, make: &dyn Fn(&str) -> Value| -> Vec<Value> {
+        (0..count)
+            .map(|number| make(&format!("n{number}")))
+            .collect()
+    };
+    let enrichment = |key: &str| json!({"key": key, "value": "v", "endpointNames": ["n0"]});
+    let fits = |endpoints, routes, enrichments| {
+        let document = json!({
+            "endpoints": {"http": list(endpoints, &hook)},
+            "routes": list(routes, &|name| route(name, "", "n0")),
+            "enrichments": list(enrichments, &enrichment),
+        });
+        first(document).is_ok()
+    };
+    assert!(fits(MAX_ENDPOINTS, MAX_ROUTES, MAX_ENRICHMENTS));
+    assert!(
+        !fits(MAX_ENDPOINTS + 1, 0, 0)
+            && !fits(1, MAX_ROUTES + 1, 0)
+            && !fits(1, 0, MAX_ENRICHMENTS + 1)
+    );
+
+    let named = |chars| first(json!({"endpoints": {"http": [hook(&"n".repeat(chars))]}}));
+    assert!(named(MAX_ROUTING_NAME_CHARS).is_ok() && named(MAX_ROUTING_NAME_CHARS + 1).is_err());
+    let sized = |bytes| {
+        first(
+            json!({"endpoints": {"http": [{"name": "n", "url": "http://a", "token": "t".repeat(bytes)}]}}),
+        )
+    };
+    assert!(sized(MAX_ROUTING_BYTES - 100).is_ok() && sized(MAX_ROUTING_BYTES).is_err());
+}
+
+#[test]
+fn stored_bytes_stay_as_they_are() {
+    let stored = first(json!({
+        "endpoints": {"http": [{"name": "e", "url": "http://a/", "token": "t", "isPaused": true}]},
+        "routes": [route("r", "true", "e")],
+        "enrichments": [{"key": "k", "value": "v", "endpointNames": ["e"]}],
+    }));
+    let lane = LaneRecord {
+        next: SequenceNumber(2),
+        last_failure: Some((Timestamp(3), Failure::new(FailureKind::NotFound, "x"))),
+        ..LaneRecord::default()
+    };
+    let bytes = codec::encode(1, &(stored.unwrap(), lane));
+    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(
+        hex,
+        concat!(
+            "01000000000101650109687474703a2f2f612f000000000000000000000000000001017400000000",
+            "00000000000000000001010000000000000001017200010474727565010165010001016b01760101",
+            "650101016501fde81cfbe29d01000001020000000001030301780000000000"
+        )
+    );
+}
+
+#[test]
+fn a_file_is_named_by_its_first_event() {
+    let seal = Seal {
+        first: SequenceNumber(42),
+        first_enqueued_at: NOW,
+        end: SequenceNumber(50),
+    };
+    let name = |members: Value| {
+        let endpoint = serde_json::from_value(members).unwrap();
+        FileSettings::of(&endpoint).file_name("hub", PartitionId(3), &seal)
+    };
+    assert_eq!(
+        name(json!({})),
+        "hub/03/2026/05/01/10/00-00000000000000000042.avro"
+    );
+    assert_eq!(
+        name(
+            json!({"encoding": "json", "fileNameFormat": "{iothub}.{YYYY}{MM}{DD}/{HH}{mm}_{partition}.jsonl"})
+        ),
+        "hub.20260501/1000_03-00000000000000000042.jsonl"
+    );
+}

@@ -1,0 +1,78 @@
+use super::*;
+
+#[test]
+fn an_endpoint_gets_new_lanes_with_its_first_route_and_with_a_new_start() {
+    let steps = [
+        // startAt, whether its route is enabled; its lane and where that begins.
+        (Some("earliest"), false, None),
+        (Some("earliest"), true, Some((1, Timestamp(0)))),
+        (Some("earliest"), true, Some((1, Timestamp(0)))),
+        (Some("earliest"), false, None),
+        (Some("earliest"), true, Some((2, NOW))),
+        (None, true, Some((2, NOW))),
+        (
+            Some("1970-01-01T00:00:09Z"),
+            true,
+            Some((3, Timestamp(9000))),
+        ),
+    ];
+    let mut stored = HubRouting::default();
+    for (start, is_enabled, wanted) in steps {
+        let document = json!({
+            "endpoints": {"http": [{"name": "e", "url": "http://a", "startAt": start}]},
+            "routes": [{"name": "r", "endpointNames": ["e"], "isEnabled": is_enabled}],
+        });
+        stored = revise(&stored, document).unwrap();
+        let lane = stored.routed_endpoints().next();
+        assert_eq!(
+            lane.map(|(lane, ..)| (lane.id.0, lane.from)),
+            wanted,
+            "{start:?}"
+        );
+    }
+}
+
+#[test]
+fn health_follows_from_all_lanes() {
+    let ago = |minutes: u64| NOW.saturating_sub(Duration::from_secs(60 * minutes));
+    let lane = |note: &dyn Fn(&mut LaneRecord)| {
+        let mut lane = LaneRecord::default();
+        note(&mut lane);
+        lane
+    };
+    let succeeded = |minutes| lane(&|it| it.note_success(ago(minutes)));
+    let failed =
+        |minutes| lane(&|it| it.note_failure(Failure::new(FailureKind::Timeout, ""), ago(minutes)));
+    let set_aside = |minutes| lane(&|it| it.note_set_aside(SequenceNumber(1), "", ago(minutes)));
+    let cases = [
+        ([lane(&|_| {}), lane(&|_| {})], Health::Unknown),
+        ([succeeded(5), lane(&|_| {})], Health::Healthy),
+        ([succeeded(1), failed(5)], Health::Degraded),
+        ([succeeded(9), failed(5)], Health::Unhealthy),
+        ([failed(60), failed(5)], Health::Dead),
+        ([succeeded(1), set_aside(59)], Health::Degraded),
+        ([succeeded(1), set_aside(60)], Health::Healthy),
+        (
+            [succeeded(1), lane(&|it| it.skip_to(SequenceNumber(4), NOW))],
+            Health::Degraded,
+        ),
+    ];
+    for (lanes, wanted) in cases {
+        assert_eq!(Health::of(&lanes.each_ref(), NOW), wanted, "{lanes:?}");
+    }
+}
+
+#[test]
+fn a_lane_keeps_the_latest_messages_that_were_set_aside_each_once() {
+    let mut lane = LaneRecord::default();
+    let last = MAX_SET_ASIDE as u64;
+    for number in (0..=last).chain([last]) {
+        lane.note_set_aside(SequenceNumber(number), &"no\n".repeat(500), NOW);
+    }
+    assert_eq!(
+        (lane.set_aside.len(), lane.set_aside_count),
+        (MAX_SET_ASIDE, last + 1)
+    );
+    assert_eq!(lane.set_aside[0].sequence, SequenceNumber(1));
+    assert_eq!(lane.set_aside[0].reason.len(), MAX_FAILURE_REASON_CHARS);
+}

@@ -1,0 +1,43 @@
+//! Rows of lanes: how far each endpoint of the hub's routes has come in this partition.
+
+use roost_model::routing::{LaneId, LaneRecord};
+use roost_model::{ETag, codec};
+
+use super::PARTITION;
+use super::rows::Rows;
+use crate::error::PartitionError;
+
+const VERSION: u8 = 1;
+const TAG: u8 = 3;
+
+/// A lane as it was last saved.
+#[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct StoredLane {
+    pub id: LaneId,
+    /// The version of the routing that it went by. A leader that knows only an older one must not go on from here.
+    pub routing: ETag,
+    pub record: LaneRecord,
+}
+
+pub(crate) fn tail(id: LaneId) -> [u8; 9] {
+    let mut tail = [TAG; 9];
+    tail[1..].copy_from_slice(&id.0.to_be_bytes());
+    tail
+}
+
+impl StoredLane {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        codec::encode(VERSION, self)
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, PartitionError> {
+        codec::decode(VERSION, bytes)
+            .map(|(_, lane)| lane)
+            .map_err(|error| PartitionError::row("partition", error))
+    }
+
+    pub(crate) fn all(rows: &Rows) -> Result<Vec<Self>, PartitionError> {
+        let all = rows.scan(PARTITION, &[TAG], &[TAG + 1]);
+        all.map(|row| Self::decode(&row?.1)).collect()
+    }
+}

@@ -1,0 +1,153 @@
+//! `roost endpoint`, `roost route` and `roost enrichment`, as an operator types them.
+
+use std::fs;
+
+use super::{hub, records, send, sum, until_health};
+use crate::fixture::OwnHub;
+
+/// Words are split at `|` if there is one.
+async fn run(hub: &OwnHub, line: &str) -> Result<String, String> {
+    let words: Vec<_> = line
+        .split(if line.contains('|') { '|' } else { ' ' })
+        .collect();
+    let printed = hub
+        .operator(1)
+        .run(&words)
+        .await
+        .map_err(|error| format!("{error:#}"));
+    println!(
+        "$ roost {}\n{}",
+        words.join(" "),
+        printed.as_ref().unwrap_or_else(|error| error)
+    );
+    printed
+}
+
+async fn says(hub: &OwnHub, line: &str, part: &str) {
+    assert!(
+        run(hub, line).await.unwrap().contains(part),
+        "{line}: no {part}"
+    );
+}
+
+async fn refuses(hub: &OwnHub, line: &str, cause: &str) {
+    assert!(
+        run(hub, line).await.unwrap_err().contains(cause),
+        "{line}: no {cause}"
+    );
+}
+
+async fn temperatures(hub: &OwnHub) -> Vec<u64> {
+    let records = records(hub, "archive").await.into_iter();
+    records
+        .map(|record| record["Body"]["t"].as_u64().unwrap())
+        .collect()
+}
+
+fn bodies(temperatures: &[u64]) -> Vec<String> {
+    temperatures
+        .iter()
+        .map(|t| format!(r#"{{"t":{t}}}"#))
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_makes_a_route_pauses_it_replays_it_and_finds_it_after_a_restore() {
+    let mut hub = hub("routes-commands", 152).await;
+    let device = hub.device("pump").await;
+    send(&hub, &device, &[], &bodies(&[81])).await;
+
+    says(&hub, "endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 1", "created").await;
+    says(&hub, "endpoint list", "no route").await;
+    refuses(
+        &hub,
+        "route|create|hot|--endpoint|archive|--condition|t > 80",
+        "\n  t > 80\n  ^^^^^^",
+    )
+    .await;
+    refuses(
+        &hub,
+        "route create hot --endpoint archiv",
+        "did you mean archive?",
+    )
+    .await;
+    says(
+        &hub,
+        "route|create|hot|--endpoint-name|archive|--condition|$body.t > 80",
+        "created hot",
+    )
+    .await;
+    says(
+        &hub,
+        "enrichment create hub $iothubname --endpoints archive",
+        "created hub",
+    )
+    .await;
+    says(
+        &hub,
+        "route list",
+        "hot    DeviceMessages  archive   true     $body.t > 80",
+    )
+    .await;
+    says(&hub, "route test", "hot    true    archive").await;
+    says(
+        &hub,
+        "route test hot --body {\"t\":90} --system-properties {}",
+        "content encoding utf-8",
+    )
+    .await;
+    refuses(
+        &hub,
+        "route test --event 9-1",
+        "the stream has no event 9-1",
+    )
+    .await;
+    send(&hub, &device, &[], &bodies(&[82, 20])).await;
+    assert_eq!(temperatures(&hub).await, [82]);
+
+    says(&hub, "endpoint pause archive", "paused").await;
+    send(&hub, &device, &[], &bodies(&[83])).await;
+    says(&hub, "endpoint list", "paused  1").await;
+    let (backup, config) = (
+        hub.folder().join("hub.backup"),
+        hub.folder().join("node-1.toml"),
+    );
+    run(&hub, &format!("backup|{}", backup.display()))
+        .await
+        .unwrap();
+    hub.kill(1);
+    fs::remove_dir_all(hub.folder().join("node-1")).unwrap();
+    let restore = [
+        "restore",
+        backup.to_str().unwrap(),
+        "--config",
+        config.to_str().unwrap(),
+    ];
+    hub.operator(1).run_locally(&restore).await.unwrap();
+    hub.start_again(1);
+    hub.until_ready().await;
+    says(&hub, "endpoint resume archive", "resumed").await;
+    send(&hub, &device, &[], &bodies(&[84])).await;
+    assert_eq!(temperatures(&hub).await, [82, 83, 84]);
+
+    println!("a folder that is away loses nothing, and a replay begins before the route did");
+    let routed = hub.folder().join("routed");
+    fs::remove_dir_all(&routed).unwrap();
+    says(&hub, "endpoint replay archive --from earliest", "replaying").await;
+    until_health(&hub, "archive", |health| {
+        health["healthStatus"] == "unhealthy"
+    })
+    .await;
+    says(&hub, "endpoint show archive", "No such file or directory").await;
+    fs::create_dir(&routed).unwrap();
+    assert_eq!(temperatures(&hub).await, [81, 82, 83, 84]);
+    let health = until_health(&hub, "archive", |health| {
+        health["healthStatus"] == "healthy"
+    })
+    .await;
+    assert_eq!(sum(&health, "lostCount"), 0);
+
+    refuses(&hub, "endpoint delete archive", "--force").await;
+    says(&hub, "endpoint delete archive --force", "deleted").await;
+    assert!(!run(&hub, "route export").await.unwrap().contains("archive"));
+}

@@ -1,0 +1,161 @@
+//! Every kind of endpoint against its real server.
+
+use reqwest::Method;
+use roost_chaos::harness::{Target, until};
+use serde_json::{Value, json};
+
+use super::{PATIENCE, hub, send, sum, until_health};
+use crate::fixture::OwnHub;
+
+/// Signs that mean something in SQL, JSON, headers and the line protocol.
+const AWKWARD: &str = "O'Neil said \"a,b=c\" \\ -- ü";
+const SITE: &str = "hall B";
+
+/// Each target as the endpoint of its name, and once more for each of its wrong settings.
+fn routing(targets: &[Target]) -> Value {
+    let names: Vec<_> = targets.iter().map(|target| &target.name).collect();
+    let mut document = json!({"enrichments": [{"key": "site", "value": "$twin.tags.site", "endpointNames": names}]});
+    for target in targets {
+        target.add_to(
+            &mut document,
+            &target.name,
+            "$body.n != 0 AND $twin.tags.site != 'cellar'",
+        );
+        for (number, fault) in target.facts.faults.iter().enumerate() {
+            let endpoint =
+                target.add_to(&mut document, &format!("{}-{number}", target.name), "true");
+            for (member, value) in &fault.change {
+                endpoint[member] = value.clone();
+            }
+        }
+    }
+    document
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_endpoint_gets_its_messages_and_names_what_is_wrong() {
+    let hub = hub("routes-endpoints", 150).await;
+    let mut targets = Target::start_chosen("127.0.11.150", hub.folder())
+        .await
+        .unwrap();
+    hub.call(Method::PUT, "/admin/routing", Some(&routing(&targets)))
+        .await;
+
+    let body = |n: u32, text: &str| json!({"n": n, "text": text}).to_string();
+    let bodies = [
+        body(1, AWKWARD),
+        body(0, "no route"),
+        body(2, &"x".repeat(60_000)),
+        body(3, ""),
+    ];
+    for (name, site) in [("pump", SITE), ("unrouted", "cellar")] {
+        let (device, tags) = (hub.device(name).await, json!({"tags": {"site": site}}));
+        hub.call(Method::PATCH, &format!("/twins/{name}"), Some(&tags))
+            .await;
+        send(
+            &hub,
+            &device,
+            &[("site", "forged"), ("note", AWKWARD)],
+            &bodies,
+        )
+        .await;
+    }
+    for target in &mut targets {
+        check_delivery(&hub, target).await;
+        check_faults(&hub, target).await;
+    }
+    let shown = [
+        hub.call(Method::GET, "/admin/routing", None).await,
+        hub.call(Method::GET, "/admin/routing/health", None).await,
+    ];
+    let shown = format!("{} {} {}", shown[0], shown[1], hub.log(1));
+    for secret in [
+        "correct-horse",
+        "wrong-battery",
+        "whsec_",
+        "PRIVATE KEY",
+        "Y29ycmVjdC1ob3JzZQ",
+    ] {
+        assert!(!shown.contains(secret), "{secret} is shown");
+    }
+    assert!(
+        shown.contains("the endpoint fails; its messages wait") && shown.contains("is set aside")
+    );
+    assert!(hub.metric("roost_route_failures_total").await > 0.0);
+    for target in targets {
+        target.stop().await.unwrap();
+    }
+}
+
+async fn check_delivery(hub: &OwnHub, target: &mut Target) {
+    let (name, refuses_large) = (target.name.clone(), target.facts.refuses_large);
+    let health = until_health(hub, &name, |health| sum(health, "backlog") == 0).await;
+    let (status, numbers) = if refuses_large {
+        ("degraded", vec![1, 3])
+    } else {
+        ("healthy", vec![1, 2, 3])
+    };
+    assert_eq!(health["healthStatus"], status, "{health}");
+    assert_eq!(
+        sum(&health, "setAsideCount"),
+        u64::from(refuses_large),
+        "{health}"
+    );
+    let delivered = hub
+        .metric(&format!(
+            "roost_route_delivered_total{{endpoint=\"{name}\"}}"
+        ))
+        .await;
+    assert_eq!(delivered, numbers.len() as f64, "{name}");
+
+    let target = tokio::sync::Mutex::new(target);
+    let arrivals = until(&name, PATIENCE, async || {
+        let arrivals = target.lock().await.read().await.unwrap();
+        if arrivals.len() < numbers.len() {
+            Err(format!("{arrivals:?}"))
+        } else {
+            Ok(arrivals)
+        }
+    });
+    let arrivals = arrivals.await.unwrap();
+    let bodies: Vec<Value> = arrivals
+        .iter()
+        .map(|one| serde_json::from_str(&one.body).unwrap())
+        .collect();
+    assert_eq!(
+        bodies
+            .iter()
+            .map(|body| body["n"].as_u64().unwrap())
+            .collect::<Vec<_>>(),
+        numbers,
+        "{name}"
+    );
+    assert_eq!(bodies[0]["text"], AWKWARD, "{name}");
+    let first = &arrivals[0];
+    assert_eq!(
+        (first.device.as_str(), first.properties["site"].as_str()),
+        ("pump", SITE),
+        "{name}"
+    );
+    // InfluxDB has only enrichments as tags.
+    assert!(
+        name == "influxdb" || first.properties["note"] == AWKWARD,
+        "{name}: {first:?}"
+    );
+}
+
+async fn check_faults(hub: &OwnHub, target: &Target) {
+    for (number, fault) in target.facts.faults.iter().enumerate() {
+        let name = format!("{}-{number}", target.name);
+        let health = until_health(hub, &name, |health| health["healthStatus"] == "unhealthy").await;
+        let reason = health["lastKnownErrorReason"].as_str().unwrap();
+        println!("{name}: {}: {reason}", health["lastKnownError"]);
+        assert!(reason.contains(&fault.reason), "{name}: {reason}");
+        assert_eq!(health["lastKnownError"], *fault.error, "{name}: {reason}");
+        assert_eq!(
+            (sum(&health, "backlog"), sum(&health, "setAsideCount")),
+            (8, 0),
+            "{name}"
+        );
+    }
+}
