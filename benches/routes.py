@@ -2,6 +2,7 @@
 """Measures routes: how fast a stored stream reaches an endpoint, beside a plain consumer, and what a route costs ingest."""
 
 import argparse
+import base64
 import json
 import os
 import shutil
@@ -43,7 +44,7 @@ def plain_writer(target):
 
     def line(event) -> str:
         device = event.system_properties[b"iothub-connection-device-id"].decode()
-        return json.dumps({"device": device, "sequence": event.sequence_number, "body": event.body_as_str()})
+        return json.dumps({"device": device, "sequence": event.sequence_number, "body": base64.b64encode(b"".join(event.body)).decode()})
 
     if isinstance(target, brokers.Kafka):
         producer = Producer({"bootstrap.servers": ",".join(target.brokers), "enable.idempotence": True})
