@@ -47,11 +47,14 @@ pub(crate) fn reports(
 /// A page of the file system's cache: it gets to the disk, or does not.
 const PAGE: usize = 4096;
 
-/// Copies the files of a database over those of another one.
+/// Copies the files of a database over those of another one. An open one may delete obsolete files meanwhile, but must
+/// not compact.
 pub(crate) fn copy_files(from: &Path, to: &Path) {
     for file in fs::read_dir(from).unwrap() {
         let file = file.unwrap();
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
+        if let Err(error) = fs::copy(file.path(), to.join(file.file_name())) {
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}");
+        }
     }
 }
 

@@ -269,15 +269,18 @@ fn a_last_edit_of_the_manifest_that_lacks_a_page_is_cut_off() {
     let store = open(dir.path());
     let log = store.group(GroupId(1)).unwrap();
     let current = fs::read_to_string(dir.path().join("CURRENT")).unwrap();
+    let db = &store.inner.db;
+    let entries = layout::family(db, layout::ENTRIES).unwrap();
+    // The flush's edit is then the only one behind what is synced.
+    db.set_options_cf(entries, &[("disable_auto_compactions", "true")])
+        .unwrap();
     for index in 1.. {
         append(&log, index, &["synced"]);
         let crashed = TempDir::new().unwrap();
         copy_files(dir.path(), crashed.path());
         let manifest = crashed.path().join(current.trim());
         let synced = fs::metadata(&manifest).unwrap().len() as usize;
-        let db = &store.inner.db;
-        db.flush_cf(layout::family(db, layout::ENTRIES).unwrap())
-            .unwrap();
+        db.flush_cf(entries).unwrap();
         copy_files(dir.path(), crashed.path());
         let length = fs::metadata(&manifest).unwrap().len() as usize;
         if synced / 4096 < (length - 1) / 4096 {
