@@ -50,8 +50,9 @@ class Bench:
         self.roost("import", "-", input="".join(lines).encode())
         self.until_at_rest()
         while size > 0:
-            sent = self.publish("-c", "64", "--size", str(EVENT_BYTES), "--seconds", "2")
+            sent = self.publish("-c", "64", "--size", str(EVENT_BYTES), "--seconds", "10")
             size -= sent["acked_in_all"] * EVENT_BYTES
+            self.until_at_rest()
 
     def until_at_rest(self) -> None:
         os.sync()

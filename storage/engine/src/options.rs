@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options, WriteBufferManager,
+    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Env, Options, WriteBufferManager,
 };
 
 use crate::table::TableSpec;
@@ -24,6 +24,9 @@ const SLOWED_LOG_BYTES: i64 = BACKGROUND_BYTES / 40;
 const BACKGROUND_STEP: Duration = Duration::from_millis(4);
 /// Compactions get priority over flushes once in this many times; RocksDB's default.
 const BACKGROUND_FAIRNESS: i32 = 10;
+
+/// The log and the state. Each runs one flush and one compaction at a time, on threads that the process shares.
+const DATABASES: i32 = 2;
 
 /// The format version of table files, the default of RocksDB 11.8. A node that is rolled back must be able to
 /// read them, so this is raised one release after the library is upgraded.
@@ -178,6 +181,10 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
     options.set_max_background_jobs(2);
+    // RocksDB would start one thread of each kind, and the state would stall behind the compaction of a long log.
+    let mut threads = Env::new()?;
+    threads.set_background_threads(DATABASES);
+    threads.set_high_priority_background_threads(DATABASES);
     options.set_max_open_files(512);
     options.set_bytes_per_sync(SYNC_STEP_BYTES);
     options.set_keep_log_file_num(4);
@@ -188,9 +195,48 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc;
     use std::time::Instant;
 
+    use rocksdb::CompactionDecision;
+
     use super::*;
+
+    #[test]
+    fn the_state_is_compacted_while_a_compaction_of_the_log_is_under_way() {
+        let compact = |options: Options| {
+            std::thread::spawn(move || {
+                let dir = tempfile::tempdir().unwrap();
+                let database = rocksdb::DB::open(&options, dir.path()).unwrap();
+                for _ in 0..2 {
+                    database.put("key", "value").unwrap();
+                    database.flush().unwrap();
+                }
+                database.compact_range(None::<&str>, None::<&str>);
+            })
+        };
+        let (tell, compacting) = mpsc::channel();
+        let (hold, held) = mpsc::channel::<()>();
+        let mut log = LogOptions::default().database().unwrap();
+        let mut state = StateOptions::default().database().unwrap();
+        let tell_of_log = tell.clone();
+        log.set_compaction_filter("log", move |_, _: &[u8], _: &[u8]| {
+            tell_of_log.send("log").unwrap();
+            held.recv().unwrap_err();
+            CompactionDecision::Remove
+        });
+        state.set_compaction_filter("state", move |_, _: &[u8], _: &[u8]| {
+            tell.send("state").unwrap();
+            CompactionDecision::Remove
+        });
+        let log = compact(log);
+        assert_eq!(compacting.recv(), Ok("log"));
+        let state = compact(state);
+        let second = compacting.recv_timeout(Duration::from_secs(60));
+        drop(hold);
+        assert_eq!(second, Ok("state"));
+        log.join().and(state.join()).unwrap();
+    }
 
     #[test]
     fn a_full_buffer_does_not_take_the_disk_for_itself() {
