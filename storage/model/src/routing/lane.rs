@@ -111,7 +111,8 @@ impl LaneRecord {
         self.failing_since = None;
     }
 
-    pub fn note_failure(&mut self, failure: Failure, now: Timestamp) {
+    pub fn note_failure(&mut self, mut failure: Failure, now: Timestamp) {
+        failure.reason = shorten(&failure.reason);
         self.last_attempt_at = now;
         self.failing_since.get_or_insert(now);
         self.last_failure = Some((now, failure));
@@ -153,7 +154,7 @@ impl Failure {
     pub fn new(kind: FailureKind, reason: impl AsRef<str>) -> Self {
         Self {
             kind,
-            reason: shorten(reason.as_ref()),
+            reason: reason.as_ref().to_owned(),
             retry_after: None,
         }
     }
@@ -182,7 +183,7 @@ impl Health {
 }
 
 /// One line of bounded length.
-fn shorten(reason: &str) -> String {
+pub(super) fn shorten(reason: &str) -> String {
     let words: Vec<_> = reason.split_whitespace().collect();
     words
         .join(" ")

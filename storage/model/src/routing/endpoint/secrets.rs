@@ -1,8 +1,11 @@
 //! Masks the secrets of an endpoint in answers, and puts them back where a request repeats the mask.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::Serializer;
 
 use super::{ConnectionParts, Endpoint};
+use crate::routing::lane::shorten;
 use crate::routing::secret::{MASK, Secret};
 
 /// Query parameters that say where data goes. Any other may be a key, as that of an Azure function is.
@@ -11,7 +14,8 @@ const PUBLIC_PARAMETERS: [&str; 5] = ["db", "rp", "org", "bucket", "sslmode"];
 const SHORTEST_SECRET: usize = 4;
 
 impl Endpoint {
-    /// Masks this endpoint's secrets in a text from a server or a library, and drops the queries of URLs.
+    /// Masks this endpoint's secrets in a text from a server or a library, and drops the queries of URLs. Only then
+    /// is the text cut to a short line, so that no beginning of a secret is left.
     pub fn redact(&self, text: &str) -> String {
         let words = text.split(' ').map(|word| match word.split_once('?') {
             Some((url, _)) if url.contains("://") => url,
@@ -23,15 +27,19 @@ impl Endpoint {
         let headers = self.headers.iter().flat_map(|headers| headers.values());
         let parts =
             ["SharedAccessKey", "AccountKey"].map(|name| ConnectionParts::of(self).get(name));
+        let login = self.username.as_ref().zip(self.password.as_ref());
+        let basic = login.map(|(name, word)| STANDARD.encode(format!("{name}:{}", word.expose())));
         let secrets = plain
             .chain(headers)
             .map(Secret::expose)
-            .chain(parts.into_iter().flatten());
-        secrets
+            .chain(parts.into_iter().flatten())
+            .chain(basic.as_deref());
+        let masked = secrets
             .filter(|secret| secret.len() >= SHORTEST_SECRET)
             .fold(words.collect::<Vec<_>>().join(" "), |text, secret| {
                 text.replace(secret, MASK)
-            })
+            });
+        shorten(&masked)
     }
 
     /// Replaces each mask by the secret that `stored` has in that place.

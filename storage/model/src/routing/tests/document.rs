@@ -35,6 +35,13 @@ fn secrets_are_never_shown_and_their_masks_mean_unchanged() {
         database.redact("hush@6 at https://a/b?sig=x failed?"),
         "**** at https://a/b failed?"
     );
+    assert_eq!(database.redact("Basic YWRhOmh1c2hANg=="), "Basic ****");
+    let filler = "x".repeat(MAX_FAILURE_REASON_CHARS - 5);
+    let echo = Failure::new(
+        FailureKind::Unauthorized,
+        format!("{filler}hush@6 is wrong"),
+    );
+    assert_eq!(database.redact(&echo.reason), format!("{filler}**** "));
 
     assert_eq!(
         revise(&stored, shown.clone()).unwrap().document,
