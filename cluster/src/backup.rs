@@ -224,7 +224,7 @@ impl Source {
     async fn send_all(mut self, pieces: mpsc::Sender<Bytes>) -> io::Result<()> {
         loop {
             let piece;
-            (piece, self) = blocking::run(move || (self.next_piece(), self)).await?;
+            (piece, self) = blocking::run_in_background(move || (self.next_piece(), self)).await?;
             let piece = piece.map_err(io::Error::other)?.unwrap_or_default();
             let is_end = piece.is_empty();
             if pieces.send(piece).await.is_err() || is_end {

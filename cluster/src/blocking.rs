@@ -3,9 +3,25 @@
 use std::cell::Cell;
 use std::io;
 use std::marker::PhantomData;
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
+
+/// Such a thread gets a tenth of what another one gets of a busy core (`sched(7)`), and all of an idle one.
+const BACKGROUND_NICENESS: i32 = 10;
+
+/// Only its threads for blocking work are used. On Linux each thread has a niceness of its own.
+static BACKGROUND: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
+    Builder::new_current_thread()
+        .thread_name("background")
+        .on_thread_start(|| {
+            if let Err(error) = rustix::process::nice(BACKGROUND_NICENESS) {
+                tracing::debug!(%error, "copies run with the usual priority");
+            }
+        })
+        .build()
+});
 
 thread_local! {
     /// How long such work takes on this thread, if it is done in place.
@@ -36,6 +52,18 @@ pub async fn run<T: Send + 'static>(
     tokio::task::spawn_blocking(work)
         .await
         .map_err(io::Error::other)
+}
+
+/// As [`run`], for a piece of a long copy: devices that wait for an acknowledgement get the processors first.
+pub(crate) async fn run_in_background<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, io::Error> {
+    if IN_PLACE.get().is_none()
+        && let Ok(background) = &*BACKGROUND
+    {
+        return Ok(background.spawn_blocking(work).await?);
+    }
+    run(work).await
 }
 
 /// Has work that [`run`] is asked for begin so much later from now on, in the runtime's time, where it is
@@ -70,5 +98,19 @@ impl InPlace {
 impl Drop for InPlace {
     fn drop(&mut self) {
         IN_PLACE.set(None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_work_in_the_background_has_a_lower_priority() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        let usual = niceness();
+        let lower = (usual + BACKGROUND_NICENESS).min(19);
+        assert_eq!(run_in_background(niceness).await.unwrap(), lower);
+        assert_eq!((niceness(), run(niceness).await.unwrap()), (usual, usual));
     }
 }

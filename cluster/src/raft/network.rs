@@ -192,7 +192,7 @@ async fn stream_export(stream: RpcStream, mut export: Export) -> Result<Bytes, i
     let (mut sender, mut receiver) = stream.split();
     loop {
         // The next chunk is read from disk; only as many are in memory as the peer gave credit.
-        let (rest, chunk) = blocking::run(move || {
+        let (rest, chunk) = blocking::run_in_background(move || {
             let chunk = export.next_chunk();
             (export, chunk)
         })

@@ -249,7 +249,8 @@ impl RaftServer {
             let (bytes, since) = (chunk.len(), Instant::now());
             *self.received.entry(group).or_default() += bytes as u64;
             metrics::snapshot_bytes_received(bytes as u64);
-            import = blocking::run(move || import.push(chunk).map(|()| import)).await??;
+            import =
+                blocking::run_in_background(move || import.push(chunk).map(|()| import)).await??;
             if let Some(rate) = rate {
                 self.throttle.admit(bytes, rate, since).await;
             }
