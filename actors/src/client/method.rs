@@ -127,7 +127,7 @@ fn answer_or_error(
         ),
         InvocationResult::Unknown => (
             ErrorCode::ServiceUnavailable,
-            "the partition's leader changed; the device may or may not have been called".to_owned(),
+            "the partition's leader changed or did not answer in time; the device may or may not have been called".to_owned(),
         ),
     };
     Err(HubError::new(code, reason))

@@ -67,7 +67,7 @@ impl From<Refused> for HubError {
             ),
             Refused::Unknown => HubError::new(
                 ErrorCode::ServiceUnavailable,
-                "the partition's leader changed; the operation may or may not have been done",
+                "the partition's leader changed or did not answer in time; the operation may or may not have been done",
             ),
             Refused::Rejected { code, reason } => HubError::new(
                 ErrorCode::from_number(code).unwrap_or(ErrorCode::ServerError),

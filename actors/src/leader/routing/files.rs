@@ -34,10 +34,11 @@ impl Lane {
                 self.sink = None;
                 return Ok(());
             }
-            let mut rest = &page.messages[..];
-            while !rest.is_empty() {
-                let (settled, taken) = self.send(rest).await?;
-                (rest, accepted) = (&rest[settled..], accepted + taken);
+            for mut rest in page.runs(self.size_limit()) {
+                while !rest.is_empty() {
+                    let (settled, taken) = self.send(rest).await?;
+                    (rest, accepted) = (&rest[settled..], accepted + taken);
+                }
             }
             at = page.covers.end;
             let bytes = self.sink.as_ref().map_or(0, |sink| sink.file_bytes());

@@ -41,6 +41,8 @@ pub(super) struct Lane {
     pub(super) sink: Option<Box<dyn Sink>>,
     pub(super) metrics: LaneMetrics,
     selector: Arc<Selector>,
+    /// Conditions that were undefined before this place are counted. A page is read again after each failure.
+    counted_to: SequenceNumber,
     /// Failures in a row.
     failures: u32,
     /// By [`Notice`].
@@ -72,6 +74,7 @@ impl Lane {
             routing: routing.etag,
             destination,
             sink: None,
+            counted_to: SequenceNumber::FIRST,
             failures: 0,
             logged_at: [None; 4],
         }
@@ -149,7 +152,17 @@ impl Lane {
         let (began, end) = (Instant::now(), self.leadership.reader().bounds().next);
         let page = self.select(self.place()..SequenceNumber(u64::MAX)).await?;
         self.skip_lost(page.covers.start);
-        let mut rest = &page.messages[..];
+        for run in page.runs(self.size_limit()) {
+            self.forward(run).await?;
+        }
+        self.advance(page.covers.end, 0);
+        if page.covers.end >= end {
+            sleep_until(began + LINGER).await;
+        }
+        Ok(())
+    }
+
+    async fn forward(&mut self, mut rest: &[RoutedMessage]) -> Result<(), Failure> {
         while !rest.is_empty() {
             let was_connected = self.sink.is_some();
             let (settled, accepted) = match self.send(rest).await {
@@ -164,10 +177,6 @@ impl Lane {
             }
             rest = &rest[settled..];
         }
-        self.advance(page.covers.end, 0);
-        if page.covers.end >= end {
-            sleep_until(began + LINGER).await;
-        }
         Ok(())
     }
 
@@ -176,7 +185,7 @@ impl Lane {
         &mut self,
         range: Range<SequenceNumber>,
     ) -> Result<Selection, Failure> {
-        let page = pages::select(&self.leadership, &self.selector, range).await?;
+        let page = pages::select(&self.leadership, &self.selector, range, self.counted_to).await?;
         if self
             .leadership
             .context
@@ -186,6 +195,7 @@ impl Lane {
             // The page may have events that came after the change; the lane's successor reads them.
             std::future::pending::<()>().await;
         }
+        self.counted_to = self.counted_to.max(page.covers.end);
         self.metrics.undefined.increment(page.undefined);
         if let Some((route, event)) = &page.first_undefined
             && self.may_log(Notice::Undefined)
@@ -193,30 +203,29 @@ impl Lane {
             tracing::info!(
                 route,
                 event,
-                "a condition is undefined for a message, so it is not routed; `roost route test --event` shows it"
+                "a condition is undefined for a message, so this route does not take it; `roost route test --event` shows it"
             );
         }
         Ok(page)
     }
 
-    /// Sends the first of `messages`. Gives how many are settled, and how many of these the endpoint has taken.
+    pub(super) fn size_limit(&self) -> usize {
+        let limit = self.destination.endpoint.max_message_size_in_bytes;
+        limit.map_or(usize::MAX, |limit| limit as usize)
+    }
+
+    /// Sends the first messages of one of [`Selection::runs`]. Gives how many are settled, and how many of these the
+    /// endpoint has taken.
     pub(super) async fn send(
         &mut self,
         messages: &[RoutedMessage],
     ) -> Result<(usize, u64), Failure> {
-        let limit = self.destination.endpoint.max_message_size_in_bytes;
-        let limit = limit.map_or(usize::MAX, |limit| limit as usize);
-        let verdicts = match messages.iter().position(|one| one.size() > limit) {
-            Some(0) => {
-                let size = messages[0].size();
-                vec![Verdict::Refused(format!(
-                    "it has {size} bytes, and maxMessageSizeInBytes is {limit}"
-                ))]
-            }
-            end => {
-                self.send_to_sink(&messages[..end.unwrap_or(messages.len())])
-                    .await?
-            }
+        let (size, limit) = (messages[0].size(), self.size_limit());
+        let verdicts = match size > limit {
+            true => vec![Verdict::Refused(format!(
+                "it has {size} bytes, and maxMessageSizeInBytes is {limit}"
+            ))],
+            false => self.send_to_sink(messages).await?,
         };
         let mut accepted = 0;
         for (message, verdict) in messages.iter().zip(&verdicts) {

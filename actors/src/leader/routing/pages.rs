@@ -31,22 +31,31 @@ pub(super) struct Page {
 #[derive(Debug, Default)]
 pub(super) struct Selection {
     pub(super) covers: Range<SequenceNumber>,
-    pub(super) messages: Vec<RoutedMessage>,
+    messages: Vec<RoutedMessage>,
     /// How often a condition was undefined, and the first route and message of which that is so.
     pub(super) undefined: u64,
     pub(super) first_undefined: Option<(String, String)>,
 }
 
-/// Selects from the first page of `wanted`.
+impl Selection {
+    /// Its messages in their order, each one of more than `limit` bytes by itself.
+    pub(super) fn runs(&self, limit: usize) -> Vec<&[RoutedMessage]> {
+        let fit = |one: &RoutedMessage, next: &RoutedMessage| one.size().max(next.size()) <= limit;
+        self.messages.chunk_by(fit).collect()
+    }
+}
+
+/// Selects from the first page of `wanted`. Undefined conditions count from `counted_to` on.
 pub(super) async fn select(
     leadership: &Leadership,
     selector: &Arc<Selector>,
     wanted: Range<SequenceNumber>,
+    counted_to: SequenceNumber,
 ) -> Result<Selection, Failure> {
     let page = page_at(leadership, wanted.start).await?;
     let selector = Arc::clone(selector);
     read(leadership, move |reader| {
-        page.select(&selector, wanted, reader)
+        page.select(&selector, wanted, counted_to, reader)
     })
     .await
 }
@@ -90,6 +99,7 @@ impl Page {
         &self,
         selector: &Selector,
         wanted: Range<SequenceNumber>,
+        counted_to: SequenceNumber,
         reader: &Reader,
     ) -> Result<Selection, PartitionError> {
         let mut selection = Selection {
@@ -113,10 +123,12 @@ impl Page {
                 }
             };
             let selected = selector.select(message, twin, |route| {
-                selection.undefined += 1;
-                selection
-                    .first_undefined
-                    .get_or_insert_with(|| (route.to_owned(), message.id()));
+                if message.sequence >= counted_to {
+                    selection.undefined += 1;
+                    selection
+                        .first_undefined
+                        .get_or_insert_with(|| (route.to_owned(), message.id()));
+                }
             });
             selection.messages.extend(selected);
         }
