@@ -21,7 +21,7 @@ import databases  # noqa: E402
 import files  # noqa: E402
 from azure.eventhub import EventHubConsumerClient  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
-from measure import throughput  # noqa: E402
+from measure import Throughput, throughput  # noqa: E402
 from systems import Roost  # noqa: E402
 
 MESSAGE_BYTES = 256
@@ -34,6 +34,9 @@ class UnreadKafka(brokers.Kafka):
 
     def prepare(self):
         """No consumer takes processor time from the measurement."""
+
+    def endpoint(self):
+        return super().endpoint() | {"maxMessageSizeInBytes": None}
 
 
 TARGETS = {"folder, JSON lines": files.Folder, "Kafka (mock cluster)": UnreadKafka, "PostgreSQL, TLS": databases.Postgres}
@@ -121,22 +124,23 @@ class Bench:
         client.close()
         return sum(count for _, count in timed) / (timed[-1][0] - begin)
 
-    def ingest(self, window: int, seconds: float) -> float:
-        return throughput(self.generator, self.hub, 50, window, seconds, MESSAGE_BYTES).acked_per_second
+    def ingest(self, window: int, seconds: float) -> Throughput:
+        return throughput(self.generator, self.hub, 50, window, seconds, MESSAGE_BYTES)
 
     def ingest_ratio(self, target, window: int, rounds: int) -> str:
         """In each round first without a route, then with it; in every other one the other way round."""
-        ratios = []
+        ratios, costs = [], []
         for number in range(rounds):
-            rates = {}
+            runs = {}
             for routed in [False, True][:: 1 if number % 2 else -1]:
                 self.route_to(target if routed else None)
-                rates[routed] = self.ingest(window, 3)
+                runs[routed] = self.ingest(window, 3)
                 if routed:
                     self.until_delivered()
-            ratios.append(rates[True] / rates[False])
+            ratios.append(runs[True].acked_per_second / runs[False].acked_per_second)
+            costs.append(runs[False].cpu_seconds_per_million / runs[True].cpu_seconds_per_million)
         self.route_to(None)
-        return f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+        return f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}) | {median(costs):.2f}"
 
     def measure(self, targets: dict, rounds: int) -> None:
         self.ingest(16, 8)
@@ -144,7 +148,8 @@ class Bench:
         for name, target in targets.items():
             routed, consumed = self.routed_per_second(target), self.consumed_per_second(target)
             print(f"| {name} | {routed:,.0f} | {consumed:,.0f} | {routed / consumed:.1f} |", flush=True)
-        print("\n| ingest with a route, against none | 50 × 1 | 50 × 16 |\n| --- | ---: | ---: |")
+        print("\n| ingest with a route, against none | 50 × 1 | by the nodes' CPU time | 50 × 16 | by the nodes' CPU time |")
+        print("| --- | ---: | ---: | ---: | ---: |")
         for name, target in targets.items():
             print(f"| {name} | {self.ingest_ratio(target, 1, rounds)} | {self.ingest_ratio(target, 16, rounds)} |", flush=True)
 

@@ -29,6 +29,7 @@ KINDS = {
     "postgresql": databases.Postgres,
     "influxdb": databases.Influx,
     "kafka": brokers.Kafka,
+    "small-kafka": brokers.SmallKafka,
     "nats": brokers.Nats,
     "mosquitto": brokers.Mosquitto,
     "rabbitmq": brokers.Rabbit,

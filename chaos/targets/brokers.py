@@ -18,10 +18,10 @@ class Kafka(Target):
     """The mock has no SASL, takes any size, and keeps the last 5 MB of a partition in memory."""
 
     kind, durable = "kafka", False
-    scheme = "kafkas"
+    scheme, limit = "kafkas", []
 
     def start(self):
-        command = [sys.executable, Path(__file__).with_name("kafka_mock.py"), self.host, self.scheme]
+        command = [sys.executable, Path(__file__).with_name("kafka_mock.py"), self.host, self.scheme, *self.limit]
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": open(self.folder / "log", "ab")}
         self.process = subprocess.Popen(command, cwd=self.folder, start_new_session=True, **pipes)
         self.brokers = self.process.stdout.readline().decode().split()
@@ -56,6 +56,15 @@ class Kafka(Target):
 
     def read(self):
         return list(self.arrivals)
+
+
+class SmallKafka(Kafka):
+    """Its topic takes less than a batch, and the endpoint does not say so."""
+
+    limit = [str(MAX_BYTES // 4)]
+
+    def endpoint(self):
+        return super().endpoint() | {"maxMessageSizeInBytes": None}
 
 
 class Nats(Target):

@@ -20,9 +20,16 @@ const DEFAULT_PORT: u16 = 9092;
 /// Together below the lane's own timeout, so that the client names the cause.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
+/// A partition has one batch under way at a time. Half of the lowest limit of Event Hubs; Kafka's own is 1 MiB.
+const BATCH_BYTES: u32 = 128 << 10;
+/// A page is queued at once, so there is little to wait for.
+const LINGER: Duration = Duration::from_millis(2);
 
 struct KafkaSink {
     producer: Producer,
+    batch_bytes: usize,
+    /// How many of the next messages go one by one, because the topic has refused a batch as too large.
+    alone: usize,
     hub: HubName,
     topic: String,
 }
@@ -78,8 +85,12 @@ pub(crate) async fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn
     let kafka = Box::pin(builder.connect())
         .await
         .map_err(|error| failure(&error))?;
+    let limit = to.endpoint.max_message_size_in_bytes;
+    let batch_bytes = limit.unwrap_or(BATCH_BYTES).clamp(1, BATCH_BYTES) as usize;
     let builder = kafka
         .producer()
+        .batch_size(batch_bytes)
+        .linger(LINGER)
         .max_block(REQUEST_TIMEOUT)
         .delivery_timeout(DELIVERY_TIMEOUT)
         .metrics_push(false);
@@ -87,6 +98,8 @@ pub(crate) async fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn
         producer: Box::pin(builder.build())
             .await
             .map_err(|error| failure(&error))?,
+        batch_bytes,
+        alone: 0,
         hub: to.hub.clone(),
         topic: to.endpoint.topic.clone().unwrap_or_default(),
     }))
@@ -101,6 +114,32 @@ impl KafkaSink {
             record.header(name, Bytes::from(value.into_owned()))
         })
     }
+
+    /// Queues all, and then waits for each.
+    async fn produce(&self, messages: &[RoutedMessage]) -> Result<Vec<Verdict>, Failure> {
+        let mut deliveries = Vec::with_capacity(messages.len());
+        for message in messages {
+            let record = self.record(message);
+            deliveries.push(match record.validate() {
+                Ok(()) => Ok(self
+                    .producer
+                    .enqueue(record)
+                    .await
+                    .map_err(|error| failure(&error))?),
+                Err(error) => Err(Verdict::Refused(describe(&error))),
+            });
+        }
+        let mut verdicts = Vec::with_capacity(messages.len());
+        for delivery in deliveries {
+            verdicts.push(match delivery {
+                Ok(delivery) => delivery
+                    .await
+                    .map_or_else(|error| refusal(&error), |_| Ok(Verdict::Accepted))?,
+                Err(refused) => refused,
+            });
+        }
+        Ok(verdicts)
+    }
 }
 
 impl Sink for KafkaSink {
@@ -110,33 +149,24 @@ impl Sink for KafkaSink {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            let mut deliveries = Vec::with_capacity(messages.len());
-            for message in messages {
-                let record = self.record(message);
-                deliveries.push(match record.validate() {
-                    Ok(()) => Ok(self
-                        .producer
-                        .enqueue(record)
-                        .await
-                        .map_err(|error| failure(&error))?),
-                    Err(error) => Err(Verdict::Refused(describe(&error))),
-                });
+            if self.alone > 0 {
+                self.alone -= 1;
+                return self.produce(&messages[..1]).await;
             }
-            let mut verdicts = Vec::with_capacity(messages.len());
-            for delivery in deliveries {
-                verdicts.push(match delivery {
-                    Ok(delivery) => delivery
-                        .await
-                        .map_or_else(|error| refusal(&error), |_| Ok(Verdict::Accepted))?,
-                    Err(refused) => refused,
-                });
+            let mut verdicts = self.produce(messages).await?;
+            // The producer halves a batch only twice, and then refuses all that are still in it.
+            let may_have_had_company = |(verdict, message): (&Verdict, &RoutedMessage)| {
+                *verdict != Verdict::Accepted && message.event.body.len() <= self.batch_bytes
+            };
+            if let Some(first) = verdicts.iter().zip(messages).position(may_have_had_company) {
+                self.alone = messages.len() - first;
+                verdicts.truncate(first);
             }
             Ok(verdicts)
         })
     }
 }
 
-/// A record above the producer's batch size travels alone, so one that is too large takes no other with it.
 fn refusal(error: &KrafkaError) -> Result<Verdict, Failure> {
     match error {
         KrafkaError::Broker {

@@ -66,13 +66,25 @@ impl Target {
     /// # Errors
     /// A server is missing or does not start.
     pub async fn start_chosen(host: &str, pki: &Path) -> anyhow::Result<Vec<Self>> {
+        Self::start_chosen_among(|_| true, host, pki).await
+    }
+
+    /// As [`Target::start_chosen`], but only those with certain names.
+    ///
+    /// # Errors
+    /// A server is missing or does not start.
+    pub async fn start_chosen_among(
+        is_wanted: impl Fn(&str) -> bool,
+        host: &str,
+        pki: &Path,
+    ) -> anyhow::Result<Vec<Self>> {
         let chosen = std::env::var("ROOST_TARGETS").ok();
         let may_lack = chosen.is_none() && std::env::var_os("CI").is_none();
         let names = chosen
             .unwrap_or(QUICK.into())
             .replace("all", &format!("{QUICK},{SLOW}"));
         let mut started = Vec::new();
-        for name in names.split(',') {
+        for name in names.split(',').filter(|name| is_wanted(name)) {
             match Self::start(name, host, pki)
                 .await
                 .with_context(|| name.to_owned())?
@@ -90,8 +102,11 @@ impl Target {
         Ok(started)
     }
 
-    /// The inner error is the program that is missing.
-    async fn start(name: &str, host: &str, pki: &Path) -> anyhow::Result<Result<Self, String>> {
+    /// Starts one, chosen or not. The inner error is the program that is missing.
+    ///
+    /// # Errors
+    /// It does not start.
+    pub async fn start(name: &str, host: &str, pki: &Path) -> anyhow::Result<Result<Self, String>> {
         let mut process = Command::new(python()?)
             .arg("-B")
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/targets"))

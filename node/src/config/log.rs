@@ -28,8 +28,8 @@ pub(crate) enum LogFormat {
 /// The default filter, which silences libraries whose lines do not help an operator. The HTTPS listener logs bad
 /// requests with their peer in place of `actix_http`. `openraft::raft` and the sink of `ntex_mqtt` tell
 /// as an error, message by message, that a replica was stopped and that a device has gone. `rustls::msgs` warns of
-/// each client that dials an address and not a name.
-const FILTER: &str = "info,openraft=error,openraft::raft=off,actix_server=warn,actix_http=off,ntex_rt=warn,ntex_server=warn,ntex_io=warn,ntex_mqtt::v3::sink=off,rustls::msgs=error";
+/// each client that dials an address and not a name. `krafka` opens a span for each record.
+const FILTER: &str = "info,openraft=error,openraft::raft=off,actix_server=warn,actix_http=off,ntex_rt=warn,ntex_server=warn,ntex_io=warn,ntex_mqtt::v3::sink=off,rustls::msgs=error,krafka=warn";
 
 /// Levels as people write them, and as `EnvFilter` does.
 const LEVELS: [(&str, &str); 11] = [

@@ -4,6 +4,7 @@ mod commands;
 mod document;
 mod endpoints;
 mod retention;
+mod sizes;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,0 +1,88 @@
+//! Batches and files that are larger than what their endpoint takes in one request.
+
+use std::collections::BTreeSet;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use reqwest::Method;
+use roost_chaos::harness::{Target, until};
+use serde_json::{Value, json};
+
+use super::{PATIENCE, hub, send, sum, until_health};
+
+/// JSON that does not compress well.
+fn body(number: usize, bytes: usize) -> String {
+    let mut state = number as u64 + 1;
+    let noise = std::iter::repeat_with(|| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005);
+        state.to_be_bytes()[0]
+    });
+    let noise: Vec<u8> = noise.take(bytes / 4 * 3).collect();
+    json!({"n": number, "text": STANDARD.encode(noise)}).to_string()
+}
+
+fn parsed(body: &str) -> Value {
+    serde_json::from_str(body).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_by_itself() {
+    let hub = hub("routes-batches", 154).await;
+    let started = Target::start("small-kafka", "127.0.11.154", hub.folder()).await;
+    let mut target = started.unwrap().unwrap();
+    let size = |number| if number == 17 { 20_000 } else { 5_000 };
+    let bodies: Vec<_> = (0..60).map(|number| body(number, size(number))).collect();
+    send(&hub, &hub.device("pump").await, &[], &bodies).await;
+
+    let mut document = json!({});
+    target.add_to(&mut document, "topic", "true")["startAt"] = json!("earliest");
+    hub.call(Method::PUT, "/admin/routing", Some(&document))
+        .await;
+    let health = until_health(&hub, "topic", |health| sum(health, "backlog") == 0).await;
+    assert_eq!(sum(&health, "setAsideCount"), 1, "{health}");
+
+    let wanted: BTreeSet<u64> = (0..60).filter(|number| *number != 17).collect();
+    let reader = tokio::sync::Mutex::new(&mut target);
+    let all = until("all other messages", PATIENCE, async || {
+        let arrivals = reader.lock().await.read().await.unwrap();
+        let numbers = arrivals.iter().map(|one| parsed(&one.body)["n"].as_u64());
+        let numbers: BTreeSet<_> = numbers.flatten().collect();
+        (numbers == wanted)
+            .then_some(())
+            .ok_or(format!("{numbers:?}"))
+    });
+    all.await.unwrap();
+    target.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_of_several_parts_arrives_whole() {
+    let hub = hub("routes-parts", 155).await;
+    let writes_files = |name: &str| ["folder", "minio", "azurite"].contains(&name);
+    let started = Target::start_chosen_among(writes_files, "127.0.11.155", hub.folder()).await;
+    let targets = started.unwrap();
+    // A part has 8 MiB, and a quarter of these bytes is compressed away.
+    let bodies: Vec<_> = (0..64).map(|number| body(number, 250_000)).collect();
+    let (device, begun) = (hub.device("camera").await, std::time::Instant::now());
+    send(&hub, &device, &[], &bodies).await;
+
+    let mut document = json!({});
+    for target in &targets {
+        let endpoint = target.add_to(&mut document, &target.name, "true");
+        endpoint["startAt"] = json!("earliest");
+        endpoint["batchFrequencyInSeconds"] = json!(begun.elapsed().as_secs() + 1);
+    }
+    hub.call(Method::PUT, "/admin/routing", Some(&document))
+        .await;
+    for mut target in targets {
+        until_health(&hub, &target.name, |health| sum(health, "backlog") == 0).await;
+        let arrivals = target.read().await.unwrap();
+        let arrived = arrivals.iter().map(|one| parsed(&one.body));
+        assert!(
+            arrived.eq(bodies.iter().map(|one| parsed(one))),
+            "{}",
+            target.name
+        );
+        target.stop().await.unwrap();
+    }
+}
