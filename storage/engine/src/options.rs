@@ -215,8 +215,8 @@ mod tests {
                 database.compact_range(None::<&str>, None::<&str>);
             })
         };
-        let (tell, compacting) = mpsc::channel();
-        let (hold, held) = mpsc::channel::<()>();
+        let (tell, compacting) = mpsc::sync_channel(8);
+        let (hold, held) = mpsc::sync_channel::<()>(0);
         let mut log = LogOptions::default().database().unwrap();
         let mut state = StateOptions::default().database().unwrap();
         let tell_of_log = tell.clone();
