@@ -26,8 +26,8 @@ const DEVICES: usize = 18;
 const EVENTS: usize = 30;
 const MESSAGES: usize = 4;
 const TWO_DAYS: i32 = 2 * 24 * 60 * 60;
-/// A leader looks for events that are too old every 30 seconds.
-const TWO_RETENTION_ROUNDS: Duration = Duration::from_secs(62);
+/// Nearly the shortest retention, which the test has to wait for anyway.
+const MANY_RETENTION_ROUNDS: Duration = Duration::from_secs(50);
 /// For what must happen; a machine that compiles next to it takes longer.
 const PATIENCE: Patience = Patience::seconds(60);
 /// How long a node may believe that it still has a majority.
@@ -160,14 +160,14 @@ async fn until_told(fleet: &Fleet, at: u64, of: u64) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Result<()> {
-    let _turn = ONE_AT_A_TIME.lock().await;
+    let turn = ONE_AT_A_TIME.lock().await;
     if !Clocks::are_permitted() {
         let why = "libfaketime is not installed, so no node can have a wrong clock";
         publish(&format!("SKIPPED: {why}"));
         return Ok(());
     }
     let mut fleet = prepare("wrong-clock", 1)?;
-    let clocks = set_up_clocks(&mut fleet, &[])?;
+    let clocks = set_up_clocks(&mut fleet, &["ROOST_SESSIONS__RETENTION_INTERVAL=2s"])?;
     fleet.trim_at_once();
     start(&mut fleet, NODES).await?;
     let status = even_leaders(&fleet, 1).await?;
@@ -187,9 +187,10 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
         "{leaders:?}"
     );
 
-    // Nothing goes in the time in which everything went.
+    // Nothing goes in the time in which everything went. This cluster is idle from here on.
+    drop(turn);
     let (owner, begin) = (fleet.service(other)?, Instant::now());
-    while begin.elapsed() < TWO_RETENTION_ROUNDS {
+    while begin.elapsed() < MANY_RETENTION_ROUNDS {
         assert_eq!(stored_events(&owner).await?, DEVICES * EVENTS);
         let waiting = waiting_messages(&owner, &addressees).await?;
         assert_eq!(waiting, MESSAGES as u64);
