@@ -9,6 +9,7 @@ The body of a message is its number.
 import argparse
 import json
 import queue
+import threading
 
 import paho.mqtt.client as mqtt
 
@@ -24,9 +25,11 @@ class Device(mqtt.Client):
         self.username_pw_set(arguments.username, arguments.password)
         self.tls_set(arguments.ca)
         self.received: queue.Queue = queue.Queue()
+        self.subscribed = threading.Event()
         self.ended = False
         filter_ = f"devices/{arguments.id}/messages/devicebound/#"
         self.on_connect = lambda *_: self.subscribe(filter_, qos=1)
+        self.on_subscribe = lambda *_: self.subscribed.set()
         self.on_message = lambda _, __, message: self.received.put(message)
         self.on_disconnect = self._ended
         self.connect(arguments.host, 8883)
@@ -50,6 +53,10 @@ class Device(mqtt.Client):
         return message
 
     def leave(self) -> None:
+        # A resumed session brings its messages before the SUBACK. A socket that is closed with something unread
+        # is reset, and the kernel drops the PUBACKs that it has not sent yet.
+        if not self.subscribed.wait(PATIENCE):
+            raise SystemExit("the hub has not answered the subscription")
         if self.ended:
             raise SystemExit("the hub has closed the connection")
         self.disconnect()
