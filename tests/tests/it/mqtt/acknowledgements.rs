@@ -146,7 +146,7 @@ async fn a_device_on_paho_gets_again_what_it_abandoned_and_nothing_else() {
     ];
     let arguments = arguments.map(|(name, value)| [name.to_owned(), value]);
     let arguments = arguments.concat();
-    let listening = python::run("mqtt_abandon.py", &arguments);
+    let listening = async { python::run("mqtt_abandon.py", &arguments).await.unwrap() };
     let sending = async {
         for number in 0..MANY {
             // the queue has room for 50
@@ -155,7 +155,7 @@ async fn a_device_on_paho_gets_again_what_it_abandoned_and_nothing_else() {
         }
     };
     let (told, ()) = tokio::join!(listening, sending);
-    let told: Value = serde_json::from_str(&told.unwrap()).unwrap();
+    let told: Value = serde_json::from_str(&told).unwrap();
     let messages = |which: &str| -> Vec<(usize, u64, bool)> {
         let messages = told[which].as_array().unwrap().iter();
         let message = |message: &Value| {
