@@ -104,6 +104,7 @@ pub(crate) async fn post(request: RequestBuilder) -> Result<Verdict, Failure> {
     })
 }
 
+/// Ends with `…` if there may be more, so that a secret is still found that the cut goes through.
 async fn beginning_of(mut response: Response) -> String {
     let mut bytes = Vec::new();
     while bytes.len() < ANSWER_BYTES
@@ -111,6 +112,9 @@ async fn beginning_of(mut response: Response) -> String {
     {
         bytes.extend_from_slice(&chunk);
     }
-    bytes.truncate(ANSWER_BYTES);
+    if bytes.len() >= ANSWER_BYTES {
+        bytes.truncate(ANSWER_BYTES);
+        bytes.extend_from_slice("…".as_bytes());
+    }
     String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -2,6 +2,7 @@
 
 mod check;
 mod connection_parts;
+mod echo;
 mod files;
 mod kind;
 mod secrets;

@@ -2,16 +2,15 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::percent_decode_str;
 use serde::Serializer;
 
-use super::{ConnectionParts, Endpoint};
+use super::{ConnectionParts, Endpoint, echo};
 use crate::routing::lane::shorten;
 use crate::routing::secret::{MASK, Secret};
 
 /// Query parameters that say where data goes. Any other may be a key, as that of an Azure function is.
 const PUBLIC_PARAMETERS: [&str; 5] = ["db", "rp", "org", "bucket", "sslmode"];
-/// A shorter text is too likely to stand in a message by chance.
-const SHORTEST_SECRET: usize = 4;
 
 impl Endpoint {
     /// Masks this endpoint's secrets in a text from a server or a library, and drops the queries of URLs. Only then
@@ -29,17 +28,27 @@ impl Endpoint {
             ["SharedAccessKey", "AccountKey"].map(|name| ConnectionParts::of(self).get(name));
         let login = self.username.as_ref().zip(self.password.as_ref());
         let basic = login.map(|(name, word)| STANDARD.encode(format!("{name}:{}", word.expose())));
+        let in_query = self.secrets_in_query();
         let secrets = plain
             .chain(headers)
             .map(Secret::expose)
             .chain(parts.into_iter().flatten())
-            .chain(basic.as_deref());
-        let masked = secrets
-            .filter(|secret| secret.len() >= SHORTEST_SECRET)
-            .fold(words.collect::<Vec<_>>().join(" "), |text, secret| {
-                text.replace(secret, MASK)
-            });
-        shorten(&masked)
+            .chain(basic.as_deref())
+            .chain(in_query.iter().map(String::as_str));
+        let text = words.collect::<Vec<_>>().join(" ");
+        shorten(&secrets.fold(text, |text, secret| echo::mask(&text, secret)))
+    }
+
+    /// What the URL's query has beside its public parameters, decoded.
+    fn secrets_in_query(&self) -> Vec<String> {
+        let query = self.url.as_deref().and_then(|url| url.split_once('?'));
+        let pairs = query.into_iter().flat_map(|(_, query)| query.split('&'));
+        let values = pairs.filter_map(|pair| match pair.split_once('=') {
+            Some((name, value)) => (!is_among(name, &PUBLIC_PARAMETERS)).then_some(value),
+            None => Some(pair),
+        });
+        let decode = |value| percent_decode_str(value).decode_utf8_lossy().into_owned();
+        values.map(decode).collect()
     }
 
     /// Replaces each mask by the secret that `stored` has in that place.
@@ -116,16 +125,17 @@ fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, St
         .join(&separator.to_string()))
 }
 
+fn is_among(name: &str, names: &[&str]) -> bool {
+    names
+        .iter()
+        .any(|one| one.eq_ignore_ascii_case(name.trim()))
+}
+
 fn mask_pairs(pairs: &str, separator: &str, public: &[&str]) -> String {
-    let is_public = |name: &str| {
-        public
-            .iter()
-            .any(|one| one.eq_ignore_ascii_case(name.trim()))
-    };
     let masked = pairs
         .split(separator)
         .map(|pair| match pair.split_once('=') {
-            Some((name, value)) if !is_public(name) && !value.is_empty() => {
+            Some((name, value)) if !is_among(name, public) && !value.is_empty() => {
                 format!("{name}={MASK}")
             }
             None if !pair.is_empty() => MASK.to_owned(),

@@ -261,3 +261,13 @@ fn a_file_is_named_by_its_first_event() {
         "hub.20260501/1000_03-00000000000000000042.jsonl"
     );
 }
+
+#[test]
+fn a_key_in_the_query_is_masked_where_a_server_repeats_it() {
+    let url = "https://example.com/write?db=plant&code=k3y%2Bk3y%3D&bare-key";
+    let endpoint: Endpoint = serde_json::from_value(json!({"name": "b", "url": url})).unwrap();
+    assert_eq!(
+        endpoint.redact("no /write?db=plant&code=k3y%2Bk3y%3D&bare-key: k3y+k3y= is wrong"),
+        "no /write?db=plant&code=****&****: **** is wrong"
+    );
+}
