@@ -5,6 +5,7 @@ mod document;
 mod endpoints;
 mod retention;
 mod sizes;
+mod undefined;
 
 use std::fs;
 use std::path::{Path, PathBuf};
