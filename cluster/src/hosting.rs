@@ -124,7 +124,9 @@ async fn reconcile(
             }
             None => continue,
             Some(partition) if !wanted => close_when_released(shared, unit, partition).await,
-            Some(_) => {}
+            Some(partition) => begin_if_stranded(shared, unit, &partition, initial)
+                .await
+                .map_err(cannot_open)?,
         }
         presence = Presence::Here;
     }
@@ -202,6 +204,35 @@ async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>
     if let Err(error) = group.raft.initialize(members).await {
         tracing::debug!(group = group.id.0, %error, "the group was initialized meanwhile");
     }
+}
+
+/// A first voter that has voted and has no entry knows no voters, so it stands for no election, and Raft refuses to
+/// initialize it. If its candidate is gone, it gets the first entry behind Raft's back; its vote stays.
+async fn begin_if_stranded(
+    shared: &Shared,
+    unit: &HostedUnit,
+    partition: &PartitionHandle,
+    initial: &[NodeId],
+) -> io::Result<()> {
+    let group = &partition.inner.group;
+    if !initial.contains(&shared.me) || !group.log.is_new()? {
+        return Ok(());
+    }
+    let ballot = group.log.vote()?.map(|vote| vote.leader_id);
+    if ballot.is_none_or(|one| one.term == 0 || shared.network.is_up(NodeId(one.voted_for))) {
+        return Ok(());
+    }
+    let name = shared.meta_state().group_name(group.id);
+    tracing::info!(
+        "{name} has lost its first leader before its first entry; beginning its log here"
+    );
+    stop_replica(shared, unit, partition).await;
+    let mut log = log_of(shared, group.id)?;
+    if log.is_new()? {
+        log.begin(initial.iter().map(|node| node.get()).collect())
+            .await?;
+    }
+    open(shared, unit, partition.id(), initial.to_vec()).await
 }
 
 /// Closes a replica once its group no longer counts on it, and removes its data.

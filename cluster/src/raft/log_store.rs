@@ -1,20 +1,23 @@
 //! openraft's log storage over one group of the node's shared log.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 
 use bytes::Bytes;
-use openraft::OptionalSend;
 use openraft::entry::RaftEntry as _;
-use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+use openraft::storage::{
+    IOFlushed, LogState, RaftLogReader, RaftLogStorage, RaftLogStorageExt as _,
+};
+use openraft::{EntryPayload, OptionalSend};
 use roost_engine::{EngineError, GroupLog};
 use tokio::sync::oneshot;
 
 use super::encoding::{
     entry_bytes, entry_from, get_log_id, get_vote, log_id, log_id_bytes, vote_bytes,
 };
-use super::types::{Entry, LogId, TypeConfig, Vote};
+use super::types::{Entry, LogId, Membership, TypeConfig, Vote};
 
 /// One read hands at most this much to a replication stream or to apply.
 const READ_BYTES: usize = 4 << 20;
@@ -94,6 +97,15 @@ impl LogStore {
     /// Whether it has never had an entry, nor has an earlier log of the group on this node.
     pub(crate) fn is_new(&self) -> Result<bool, io::Error> {
         Ok(self.is_empty() && self.promised()?.is_none())
+    }
+
+    /// Writes the entry with which every log of a group begins, as `Raft::initialize` does. Its replica must be closed.
+    pub(crate) async fn begin(&mut self, voters: BTreeSet<u64>) -> Result<(), io::Error> {
+        let membership = Membership::new_with_defaults(vec![voters], []);
+        let first = Entry::new(log_id(0, 0), EntryPayload::Membership(membership));
+        self.blocking_append([first])
+            .await
+            .map_err(io::Error::other)
     }
 
     /// Removes the log and keeps what it has promised. Blocks for an fsync.

@@ -295,3 +295,58 @@ fn a_first_voter_that_was_away_until_its_replica_was_to_move_still_votes() {
     };
     assert!(world.run_until(LIMIT, has_log).unwrap());
 }
+
+#[test]
+fn a_new_partition_elects_another_leader_when_its_first_dies_before_the_first_entry() {
+    let _in_place = InPlace::enter();
+    let mut world = formed(1, "stranded");
+    pass(&mut world, 3_000);
+    command(&mut world, 1, |cluster| async move {
+        cluster.set_cluster_key(new_cluster_key()).await.unwrap();
+    });
+    let first = cluster(&world, 1);
+    let create = async move { drop(first.create_hub(plan::second_hub(1).unwrap()).await) };
+    world.nodes[&NodeId(1)].spawn(create);
+
+    let has_only_voted = |node: &SimNode| {
+        let logs = node.storage().unwrap().log();
+        let mut logs = logs.groups().into_iter().map(|id| logs.group(id).unwrap());
+        logs.any(|log| log.vote().is_some() && log.last_index().is_none() && log.purged().is_none())
+    };
+    let voters = |world: &World| -> Vec<NodeId> {
+        let running = world.nodes.values().filter(|node| node.is_running());
+        running
+            .filter(|node| has_only_voted(node))
+            .map(SimNode::id)
+            .collect()
+    };
+    assert!(
+        world
+            .run_until(LIMIT, |world| voters(world).len() == 2)
+            .unwrap()
+    );
+    let stranded = voters(&world);
+    let candidate = OLD
+        .map(NodeId)
+        .into_iter()
+        .find(|id| !stranded.contains(id));
+    world.crash(candidate.unwrap(), Loss::Nothing).unwrap();
+    pass(&mut world, 20);
+    assert_eq!(voters(&world), stranded, "an entry was under way");
+
+    let hub = *meta(&world, stranded[0].get()).units.keys().last().unwrap();
+    let is_led = |world: &mut World| {
+        let mut replicas = stranded.iter().flat_map(|id| world.nodes[id].replicas(hub));
+        replicas.any(|replica| matches!(*replica.role().borrow(), Role::Leader { .. }))
+    };
+    assert!(world.run_until(Duration::from_secs(5), is_led).unwrap());
+    world.start(candidate.unwrap()).unwrap();
+    let all_follow = |world: &mut World| {
+        let replicas = world.nodes.values().flat_map(|node| node.replicas(hub));
+        replicas
+            .filter(|replica| replica.reader().position().is_some())
+            .count()
+            == 3
+    };
+    assert!(world.run_until(LIMIT, all_follow).unwrap());
+}
