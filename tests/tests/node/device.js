@@ -36,6 +36,8 @@ async function messages(device, back, id) {
     command.ack = 'full';
     command.properties.add('color', 'ä & b');
     await back.send(id, command);
+    // Of two messages that are settled in one turn, the SDK's rhea sends the first one's outcome for both.
+    await until(`message "${body}"`, () => got.some((one) => one.body === body));
   }
   await until('all messages', () => got.filter((one) => one.body === 'abandon').length === 2 && got.length === 5);
   const first = got.find((one) => one.body === 'complete').message;
