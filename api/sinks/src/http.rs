@@ -118,3 +118,17 @@ async fn beginning_of(mut response: Response) -> String {
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_secret_is_masked_where_a_long_answer_is_cut() {
+        let endpoint = serde_json::json!({"name": "hook", "token": "t0ken-of-the-hook"});
+        let endpoint: Endpoint = serde_json::from_value(endpoint).unwrap();
+        let body = format!("{}key t0ken-of-the-hook", " ".repeat(ANSWER_BYTES - 12));
+        let answer = beginning_of(http::Response::new(body).into()).await;
+        assert_eq!(endpoint.redact(&answer), "key ****…");
+    }
+}

@@ -4,11 +4,13 @@ use crate::routing::secret::MASK;
 
 /// A shorter text is too likely to stand in a message by chance.
 const SHORTEST_SECRET: usize = 4;
-/// The bytes of `%F0%9F%94%91` and of `\ud83d\udd11`.
-const LONGEST_ESCAPE: usize = 12;
+/// A proxy may quote, in JSON or HTML, what the server behind it has escaped.
+const MOST_LAYERS: usize = 2;
+/// The bytes of `\ud83d\udd11`, if each were escaped once more.
+const LONGEST_ESCAPE: usize = 36;
 
-/// Masks a secret as it is, and as URLs, JSON and HTML spell it. A text that ends with `…` was cut, and the beginning
-/// of the secret is masked there, too.
+/// Masks a secret as it is, and as URLs, JSON and HTML spell it, also one inside the other. A text that ends with `…`
+/// was cut, and the beginning of the secret is masked there, too.
 pub(super) fn mask(text: &str, secret: &str) -> String {
     if secret.len() < SHORTEST_SECRET {
         return text.to_owned();
@@ -17,7 +19,8 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
     let text = text.replace(secret, MASK);
     let (mut masked, mut rest) = (String::new(), text.as_str());
     while let Some(first) = rest.chars().next() {
-        if let Some(behind) = strip_echo(rest, secret) {
+        let echoes = (1..=MOST_LAYERS).filter_map(|layers| strip_echo(rest, secret, layers));
+        if let Some(behind) = echoes.min_by_key(|behind| behind.len()) {
             masked.push_str(MASK);
             rest = behind;
         } else {
@@ -28,20 +31,27 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
     masked
 }
 
-fn strip_echo<'t>(mut text: &'t str, secret: &str) -> Option<&'t str> {
+fn strip_echo<'t>(mut text: &'t str, secret: &str, layers: usize) -> Option<&'t str> {
     for (found, wanted) in secret.char_indices() {
-        let Some(rest) = strip_character(text, wanted) else {
+        let Some(rest) = strip_character(text, wanted, layers) else {
             let torn = text.strip_suffix('…')?;
-            return (found >= SHORTEST_SECRET && torn.len() < LONGEST_ESCAPE).then_some("…");
+            let may_be_escape = torn.len() < LONGEST_ESCAPE && !torn.contains(' ');
+            return (found >= SHORTEST_SECRET && may_be_escape).then_some("…");
         };
         text = rest;
     }
     Some(text)
 }
 
-fn strip_character(text: &str, wanted: char) -> Option<&str> {
+/// A character, or an escape of it whose own characters have one layer of escapes less.
+fn strip_character(text: &str, wanted: char, layers: usize) -> Option<&str> {
+    let Some(inner) = layers.checked_sub(1) else {
+        return text.strip_prefix(wanted);
+    };
     let named: &[&str] = match wanted {
         ' ' => &["+"],
+        // As a server reads it in a query.
+        '+' => &[" "],
         '/' => &[r"\/"],
         '\\' => &[r"\\"],
         '"' => &[r#"\""#, "&quot;"],
@@ -54,11 +64,16 @@ fn strip_character(text: &str, wanted: char) -> Option<&str> {
     let (mut bytes, mut units) = ([0; 4], [0; 2]);
     let bytes = wanted.encode_utf8(&mut bytes).bytes().map(u16::from);
     let units = wanted.encode_utf16(&mut units).iter().copied();
-    (named.iter().find_map(|name| text.strip_prefix(name)))
-        .or_else(|| strip_hex(text, "%", 2, bytes))
-        .or_else(|| strip_hex(text, r"\u", 4, units))
-        .or_else(|| strip_reference(text, wanted))
+    (named.iter().find_map(|name| strip_word(text, name, inner)))
+        .or_else(|| strip_hex(text, "%", 2, bytes, inner))
+        .or_else(|| strip_hex(text, r"\u", 4, units, inner))
+        .or_else(|| strip_reference(text, wanted, inner))
         .or_else(|| text.strip_prefix(wanted))
+}
+
+fn strip_word<'t>(text: &'t str, word: &str, layers: usize) -> Option<&'t str> {
+    word.chars()
+        .try_fold(text, |text, wanted| strip_character(text, wanted, layers))
 }
 
 fn strip_hex<'t>(
@@ -66,21 +81,23 @@ fn strip_hex<'t>(
     mark: &str,
     digits: usize,
     mut wanted: impl Iterator<Item = u16>,
+    layers: usize,
 ) -> Option<&'t str> {
     wanted.try_fold(text, |text, wanted| {
-        let (hex, rest) = text.strip_prefix(mark)?.split_at_checked(digits)?;
+        let (hex, rest) = strip_word(text, mark, layers)?.split_at_checked(digits)?;
         (u16::from_str_radix(hex, 16) == Ok(wanted)).then_some(rest)
     })
 }
 
 /// `&#43;` or `&#x2B;`
-fn strip_reference(text: &str, wanted: char) -> Option<&str> {
-    let (number, rest) = text.strip_prefix("&#")?.split_once(';')?;
+fn strip_reference(text: &str, wanted: char, layers: usize) -> Option<&str> {
+    let text = strip_word(text, "&#", layers)?;
+    let (number, rest) = text.split_at(text.find(|one: char| !one.is_ascii_alphanumeric())?);
     let number = match number.strip_prefix(['x', 'X']) {
         Some(hex) => u32::from_str_radix(hex, 16),
         None => number.parse(),
     };
-    (number == Ok(wanted.into())).then_some(rest)
+    strip_word(rest, ";", layers).filter(|_| number == Ok(wanted.into()))
 }
 
 #[cfg(test)]
@@ -88,13 +105,19 @@ mod tests {
     use super::*;
 
     const SECRET: &str = "a/b+ \"ü\"&🔑=";
-    const ECHOES: [&str; 6] = [
+    const ECHOES: [&str; 12] = [
         SECRET,
         "a%2Fb%2B%20%22%C3%BC%22%26%F0%9F%94%91%3D",
         "a%2fb%2b+%22%c3%bc%22%26%f0%9f%94%91%3d",
         r#"a/b+ \"ü\"&🔑="#,
         r#"a\/b\u002B \"\u00fc\"\u0026\ud83d\udd11\u003d"#,
         "a&#x2F;b&#43; &quot;ü&#34;&amp;🔑&#61;",
+        "a/b  \"ü\"&🔑=",
+        "a%252Fb%252B%2520%2522%25C3%25BC%2522%2526%25F0%259F%2594%2591%253D",
+        r#"a\\\/b+ \\\"\\u00fc\\\"&\\ud83d\\udd11="#,
+        r"a/b+ \u0026quot;ü\u0026#34;\u0026amp;🔑=",
+        "a&amp;#x2F;b+ &amp;quot;ü&amp;#34;&amp;amp;🔑=",
+        "a%26%2347%3Bb%2B%20%5C%22%C3%BC%5C%22%26%F0%9F%94%91%3D",
     ];
 
     #[test]
@@ -110,7 +133,7 @@ mod tests {
     fn the_beginning_of_a_secret_is_masked_wherever_an_answer_was_cut() {
         for echo in ECHOES {
             let cuts = echo.char_indices().map(|(at, _)| at);
-            for cut in cuts.filter(|at| *at >= echo.find([' ', '"']).unwrap_or(8)) {
+            for cut in cuts.filter(|at| *at >= echo.find([' ', '"']).unwrap_or(16).max(4)) {
                 let text = format!("key {}…", &echo[..cut]);
                 assert_eq!(mask(&text, SECRET), "key ****…", "{text}");
             }

@@ -24,6 +24,9 @@ impl Endpoint {
             .into_iter()
             .flatten();
         let headers = self.headers.iter().flat_map(|headers| headers.values());
+        // What follows the scheme, as in `Bearer …`.
+        let credentials = (headers.clone())
+            .filter_map(|value| Some(value.expose().trim().split_once(' ')?.1.trim()));
         let parts =
             ["SharedAccessKey", "AccountKey"].map(|name| ConnectionParts::of(self).get(name));
         let login = self.username.as_ref().zip(self.password.as_ref());
@@ -32,6 +35,7 @@ impl Endpoint {
         let secrets = plain
             .chain(headers)
             .map(Secret::expose)
+            .chain(credentials)
             .chain(parts.into_iter().flatten())
             .chain(basic.as_deref())
             .chain(in_query.iter().map(String::as_str));

@@ -271,3 +271,14 @@ fn a_key_in_the_query_is_masked_where_a_server_repeats_it() {
         "no /write?db=plant&code=****&****: **** is wrong"
     );
 }
+
+#[test]
+fn the_token_of_a_header_is_masked_without_its_scheme_too() {
+    let headers = json!({"Authorization": "Bearer  t0ken"});
+    let endpoint: Endpoint =
+        serde_json::from_value(json!({"name": "b", "headers": headers})).unwrap();
+    assert_eq!(
+        endpoint.redact("Bearer realm: t0ken has expired"),
+        "Bearer realm: **** has expired"
+    );
+}
