@@ -1,5 +1,6 @@
 //! Worlds in which something certain happens, for what chance seldom brings about.
 
+mod beginnings;
 mod drain;
 mod hubs;
 mod leadership;
@@ -19,7 +20,7 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use roost_actors::AttachOptions;
 use roost_cluster::blocking::InPlace;
-use roost_cluster::{FIRST_UNIT, MetaState, Role};
+use roost_cluster::{Cluster, FIRST_UNIT, MetaState, Role};
 use roost_edge::{CloseReason, Credential, Session};
 use roost_model::{
     Channel, Channels, ConnectionEpoch, DeviceId, Identity, NodeId, PartitionId, partition_of,
@@ -242,6 +243,30 @@ fn done<T: Send + 'static>(
         *filled.lock() = Some(done);
     });
     result
+}
+
+fn cluster(world: &World, node: u64) -> Cluster {
+    world.nodes[&NodeId(node)]
+        .services()
+        .unwrap()
+        .system
+        .cluster()
+        .clone()
+}
+
+fn meta(world: &World, node: u64) -> Arc<MetaState> {
+    cluster(world, node).meta().borrow().clone()
+}
+
+/// Runs a command at a node to its end.
+fn command<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    world: &mut World,
+    node: u64,
+    run: impl FnOnce(Cluster) -> F,
+) -> T {
+    let result = done(&world.nodes[&NodeId(node)], run(cluster(world, node)));
+    assert!(world.run_until(LIMIT, |_| result.lock().is_some()).unwrap());
+    result.lock().take().unwrap()
 }
 
 fn pass(world: &mut World, milliseconds: u64) {

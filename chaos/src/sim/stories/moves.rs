@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use roost_cluster::{Cluster, MovePhase, new_cluster_key};
+use roost_cluster::{MovePhase, new_cluster_key};
 use roost_engine::{Batch, TableId};
 
 use super::*;
@@ -12,30 +12,6 @@ use crate::sim::{invariant, plan};
 
 const OLD: [u64; 3] = [1, 2, 3];
 const NEW: [u64; 3] = [4, 5, 6];
-
-fn cluster(world: &World, node: u64) -> Cluster {
-    world.nodes[&NodeId(node)]
-        .services()
-        .unwrap()
-        .system
-        .cluster()
-        .clone()
-}
-
-fn meta(world: &World, node: u64) -> Arc<MetaState> {
-    cluster(world, node).meta().borrow().clone()
-}
-
-/// Runs a command at a node to its end.
-fn command<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
-    world: &mut World,
-    node: u64,
-    run: impl FnOnce(Cluster) -> F,
-) -> T {
-    let result = done(&world.nodes[&NodeId(node)], run(cluster(world, node)));
-    assert!(world.run_until(LIMIT, |_| result.lock().is_some()).unwrap());
-    result.lock().take().unwrap()
-}
 
 fn start_keepers(world: &World) {
     for node in world.nodes.values() {
@@ -294,59 +270,4 @@ fn a_first_voter_that_was_away_until_its_replica_was_to_move_still_votes() {
             .any(|replica| replica.reader().position().is_some())
     };
     assert!(world.run_until(LIMIT, has_log).unwrap());
-}
-
-#[test]
-fn a_new_partition_elects_another_leader_when_its_first_dies_before_the_first_entry() {
-    let _in_place = InPlace::enter();
-    let mut world = formed(1, "stranded");
-    pass(&mut world, 3_000);
-    command(&mut world, 1, |cluster| async move {
-        cluster.set_cluster_key(new_cluster_key()).await.unwrap();
-    });
-    let first = cluster(&world, 1);
-    let create = async move { drop(first.create_hub(plan::second_hub(1).unwrap()).await) };
-    world.nodes[&NodeId(1)].spawn(create);
-
-    let has_only_voted = |node: &SimNode| {
-        let logs = node.storage().unwrap().log();
-        let mut logs = logs.groups().into_iter().map(|id| logs.group(id).unwrap());
-        logs.any(|log| log.vote().is_some() && log.last_index().is_none() && log.purged().is_none())
-    };
-    let voters = |world: &World| -> Vec<NodeId> {
-        let running = world.nodes.values().filter(|node| node.is_running());
-        running
-            .filter(|node| has_only_voted(node))
-            .map(SimNode::id)
-            .collect()
-    };
-    assert!(
-        world
-            .run_until(LIMIT, |world| voters(world).len() == 2)
-            .unwrap()
-    );
-    let stranded = voters(&world);
-    let candidate = OLD
-        .map(NodeId)
-        .into_iter()
-        .find(|id| !stranded.contains(id));
-    world.crash(candidate.unwrap(), Loss::Nothing).unwrap();
-    pass(&mut world, 20);
-    assert_eq!(voters(&world), stranded, "an entry was under way");
-
-    let hub = *meta(&world, stranded[0].get()).units.keys().last().unwrap();
-    let is_led = |world: &mut World| {
-        let mut replicas = stranded.iter().flat_map(|id| world.nodes[id].replicas(hub));
-        replicas.any(|replica| matches!(*replica.role().borrow(), Role::Leader { .. }))
-    };
-    assert!(world.run_until(Duration::from_secs(5), is_led).unwrap());
-    world.start(candidate.unwrap()).unwrap();
-    let all_follow = |world: &mut World| {
-        let replicas = world.nodes.values().flat_map(|node| node.replicas(hub));
-        replicas
-            .filter(|replica| replica.reader().position().is_some())
-            .count()
-            == 3
-    };
-    assert!(world.run_until(LIMIT, all_follow).unwrap());
 }
