@@ -4,12 +4,16 @@ Started with the authority's file, the seconds between two messages, and a conne
 it does, a line of JSON each. Sends until it reads a line, and serves until its input ends.
 """
 
+import contextlib
 import json
+import ssl
 import sys
 import threading
 import time
+import traceback
 
 from azure.iot.device import IoTHubDeviceClient, MethodResponse
+from paho.mqtt.client import Client
 
 speaking = threading.Lock()
 resting = threading.Event()
@@ -18,6 +22,20 @@ resting = threading.Event()
 def say(**what) -> None:
     with speaking:
         print(json.dumps(what), flush=True)
+
+
+def revive(death: threading.ExceptHookArgs) -> None:
+    """Runs paho's loop on after a write to a lost TLS connection, which paho 1.6.1 does not catch.
+
+    Without its loop the SDK never learns that the connection is lost (azure-iot-sdk-python, issue 989).
+    """
+    threading.__excepthook__(death)
+    owners = (frame.f_locals.get("self") for frame, _ in traceback.walk_tb(death.exc_traceback))
+    paho = next((owner for owner in owners if isinstance(owner, Client)), None)
+    while paho and isinstance(death.exc_value, ssl.SSLEOFError):
+        with contextlib.suppress(ssl.SSLEOFError):
+            paho.loop_forever()
+            return
 
 
 class Device:
@@ -58,6 +76,7 @@ class Device:
 
 
 def main() -> None:
+    threading.excepthook = revive
     with open(sys.argv[1], encoding="ascii") as file:
         trust = file.read()
     devices = [Device(text, trust) for text in sys.argv[3:]]
