@@ -179,20 +179,22 @@ impl Crew {
     /// It does not go on in time.
     pub(super) async fn goes_on(&self, patience: Patience) -> anyhow::Result<()> {
         let each = || {
-            let reported = self.ledgers.iter().map(|one| one.reports.acked());
-            let sent = self.sdk_ledgers.iter().map(|one| one.telemetry.acked());
+            let reported = (self.ledgers.iter()).map(|one| (&one.device, one.reports.acked()));
+            let sent = (self.sdk_ledgers.iter()).map(|one| (&one.device, one.telemetry.acked()));
             reported.chain(sent)
         };
-        let wanted: Vec<u64> = each().map(|acked| acked + 2).collect();
+        let wanted: Vec<u64> = each().map(|(_, acked)| acked + 2).collect();
         let devices = self.ledgers.len() as u64;
         let all = self.acked().map(|acked| acked + 2 * devices);
         until("work of every kind that goes on", patience, async || {
-            let stuck = each().zip(&wanted).filter(|(now, wanted)| now < wanted);
-            let stuck = stuck.count();
+            let stuck = each()
+                .zip(&wanted)
+                .filter(|((_, now), wanted)| now < wanted);
+            let stuck: Vec<_> = stuck.map(|((device, _), _)| device.to_string()).collect();
             let now = self.acked();
-            match stuck == 0 && now.iter().zip(&all).all(|(now, wanted)| now >= wanted) {
+            match stuck.is_empty() && now.iter().zip(&all).all(|(now, wanted)| now >= wanted) {
                 true => Ok(()),
-                false => Err(format!("{stuck} devices wait; {now:?} of {all:?}")),
+                false => Err(format!("devices that wait: {stuck:?}; {now:?} of {all:?}")),
             }
         })
         .await

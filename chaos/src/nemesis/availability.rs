@@ -119,6 +119,9 @@ fn glimpse(strike: &Strike, journals: &[Journal]) -> Glimpse {
 
 impl fmt::Display for Availability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.glimpses.is_empty() {
+            return f.write_str("no waits were measured");
+        }
         for goal in Goal::all(|fault| self.longest(fault)) {
             let verdict = if goal.is_reached() {
                 "reached"

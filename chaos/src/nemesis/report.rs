@@ -42,8 +42,10 @@ impl Report {
             Some(done) => (done.journals, done.operations, Some(done.report)),
             None => (Vec::new(), Vec::new(), None),
         };
+        // Without the devices' journals it would seem that nobody has waited.
+        let measured = if work.is_some() { &strikes[..] } else { &[] };
         Self {
-            availability: Availability::new(&strikes, &journals),
+            availability: Availability::new(measured, &journals),
             timeline: Timeline::new(begin, &strikes, &journals, &operations),
             strikes,
             work,
@@ -183,6 +185,12 @@ mod tests {
             assert!(report.broken_promises().is_empty());
         }
         assert!(report.to_string().contains("700 ms (goal 500 ms: MISSED)"));
+    }
+
+    #[test]
+    fn a_run_that_did_not_come_to_its_end_has_reached_no_goal() {
+        let report = report(Hold::Installed, &[]);
+        assert_eq!(report.to_string(), "no waits were measured");
     }
 
     #[test]
