@@ -105,13 +105,16 @@ mod tests {
     use super::*;
 
     const SECRET: &str = "a/b+ \"ü\"&🔑=";
-    const ECHOES: [&str; 12] = [
+    const ECHOES: [&str; 6] = [
         SECRET,
         "a%2Fb%2B%20%22%C3%BC%22%26%F0%9F%94%91%3D",
         "a%2fb%2b+%22%c3%bc%22%26%f0%9f%94%91%3d",
         r#"a/b+ \"ü\"&🔑="#,
         r#"a\/b\u002B \"\u00fc\"\u0026\ud83d\udd11\u003d"#,
         "a&#x2F;b&#43; &quot;ü&#34;&amp;🔑&#61;",
+    ];
+    /// Read as a query, or escaped twice.
+    const SECOND_HAND: [&str; 6] = [
         "a/b  \"ü\"&🔑=",
         "a%252Fb%252B%2520%2522%25C3%25BC%2522%2526%25F0%259F%2594%2591%253D",
         r#"a\\\/b+ \\\"\\u00fc\\\"&\\ud83d\\udd11="#,
@@ -122,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_secret_is_masked_in_every_spelling() {
-        for echo in ECHOES {
+        for echo in ECHOES.into_iter().chain(SECOND_HAND) {
             let text = format!("key a{echo} is not {echo}.");
             assert_eq!(mask(&text, SECRET), "key a**** is not ****.");
         }
@@ -131,9 +134,11 @@ mod tests {
 
     #[test]
     fn the_beginning_of_a_secret_is_masked_wherever_an_answer_was_cut() {
-        for echo in ECHOES {
+        // With the bytes that spell the first four characters where no blank or quote follows them.
+        let echoes = ECHOES.map(|echo| (echo, 8)).into_iter();
+        for (echo, four) in echoes.chain(SECOND_HAND.map(|echo| (echo, 16))) {
             let cuts = echo.char_indices().map(|(at, _)| at);
-            for cut in cuts.filter(|at| *at >= echo.find([' ', '"']).unwrap_or(16).max(4)) {
+            for cut in cuts.filter(|at| *at >= echo.find([' ', '"']).unwrap_or(four).max(4)) {
                 let text = format!("key {}…", &echo[..cut]);
                 assert_eq!(mask(&text, SECRET), "key ****…", "{text}");
             }
