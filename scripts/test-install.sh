@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows docs/operations.md, certificates.md, nodes.md, upgrades.md, addresses.md, backup.md and rescue.md on fresh
+# Follows the pages of docs/operations (install, TLS, nodes, upgrades, floating IPs, backup, disaster recovery) on fresh
 # Debian machines, from installing the package to purging it.
 # The commands are those of the documentation: change both together.
 #

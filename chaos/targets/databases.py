@@ -13,7 +13,7 @@ from pathlib import Path
 
 from server import MAX_BYTES, PASSWORD, USER, WRONG, Target, arrival, fault, program
 
-DOCUMENTATION = Path(__file__).resolve().parents[2] / "docs/endpoints.md"
+DOCUMENTATION = Path(__file__).resolve().parents[2] / "docs/guides/endpoints.md"
 
 
 class Postgres(Target):

@@ -1,5 +1,5 @@
 //! Everything that a hub does at once, on real processes, while the node that leads the most partitions
-//! is killed with -9 ten times: promises 1, 4, 5, 6 and 15 of `docs/promises.md`, and that a direct method
+//! is killed with -9 ten times: promises 1, 4, 5, 6 and 15 of `docs/internals/promises.md`, and that a direct method
 //! runs once at most.
 
 use std::net::Ipv4Addr;

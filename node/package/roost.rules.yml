@@ -1,4 +1,4 @@
-# Alerts for Prometheus. What each one means, and what to do, stands in docs/metrics.md, "What to watch".
+# Alerts for Prometheus. What each one means, and what to do, stands in docs/reference/metrics.md, "What to watch".
 #
 # Nodes of the first release set no label `hub`. While one of them runs, the cluster has a single hub, and the
 # branches with `hub=""` add up the series of all nodes.

@@ -23,7 +23,7 @@ use crate::tls;
 
 const DEFAULT_PORT: u16 = 5432;
 const BATCH_ROWS: usize = 5000;
-/// What follows `INSERT INTO table`. The table stands in `docs/endpoints.md`.
+/// What follows `INSERT INTO table`. The table stands in `docs/guides/endpoints.md`.
 const INSERT: &str = "\
     (hub, partition, sequence, enqueued_at, source, device_id, module_id, properties, system_properties, body, body_bytes) \
     SELECT $1::text, $2::int4, sequence, to_timestamp(millis / 1000.0), source, device, module, \

@@ -14,7 +14,7 @@ Examples:
 
 It runs beside the node, with CAP_NET_ADMIN and CAP_NET_RAW, so that the node needs neither. It obeys
 the user in `addresses.user` only, and sets only addresses within `addresses.networks`.
-`roost hub address` gives hubs their addresses; docs/addresses.md has the rest.";
+`roost hub address` gives hubs their addresses; docs/operations/floating-ips.md has the rest.";
 
 /// Set and announce the addresses of hubs for the node of this machine
 #[derive(Debug, Args)]

@@ -25,7 +25,7 @@ Examples:
   roost hub set aliases=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4     clients may use these names, too
   roost hub certificate set chain.pem --key key.pem
 
-Several hubs in one cluster (docs/hubs.md):
+Several hubs in one cluster (docs/operations/hubs.md):
   roost cluster key --out cluster.key                           once
   roost hub create b.example.com --connection-string cluster.key
   roost hub list --connection-string cluster.key
@@ -34,7 +34,7 @@ Several hubs in one cluster (docs/hubs.md):
   roost hub delete b.example.com --connection-string cluster.key
 
 A change is in force on all nodes when the command ends, and stays. What the configuration files of
-nodes say counts only when the first hub is created. docs/settings.md explains every setting.";
+nodes say counts only when the first hub is created. docs/reference/settings.md explains every setting.";
 
 /// Create, move and delete hubs; show and change their settings, certificate and addresses
 #[derive(Debug, Args)]

@@ -122,7 +122,7 @@ mod tests {
 
     /// The first two cells of rows that have five: name, type, unit, labels, meaning.
     fn on_the_page() -> BTreeSet<(String, String)> {
-        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/metrics.md");
+        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/metrics.md");
         let text = std::fs::read_to_string(page).unwrap();
         let row = |line: &str| {
             let cells: Vec<&str> = line.split('|').map(str::trim).collect();
@@ -140,13 +140,13 @@ mod tests {
         let page = on_the_page();
         assert!(
             page.len() > 50,
-            "docs/metrics.md has another form: {page:?}"
+            "docs/reference/metrics.md has another form: {page:?}"
         );
         let missing: Vec<_> = described.difference(&page).collect();
         let unknown: Vec<_> = page.difference(&described).collect();
         assert!(
             missing.is_empty() && unknown.is_empty(),
-            "docs/metrics.md lacks {missing:?}, and knows {unknown:?}"
+            "docs/reference/metrics.md lacks {missing:?}, and knows {unknown:?}"
         );
     }
 

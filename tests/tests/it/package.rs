@@ -18,7 +18,7 @@ const HISTOGRAM: [&str; 3] = ["_bucket", "_sum", "_count"];
 
 #[test]
 fn alerts_and_the_board_ask_for_metrics_that_there_are() {
-    let page = read("docs/metrics.md");
+    let page = read("docs/reference/metrics.md");
     let known: BTreeSet<&str> = page
         .lines()
         .filter_map(|line| line.strip_prefix("| `")?.split_once('`'))
@@ -47,7 +47,7 @@ fn alerts_and_the_board_ask_for_metrics_that_there_are() {
 
 #[test]
 fn the_board_filters_by_hub_exactly_the_metrics_that_have_the_label() {
-    let (page, board) = (read("docs/metrics.md"), read(BOARD));
+    let (page, board) = (read("docs/reference/metrics.md"), read(BOARD));
     let board: Value = serde_json::from_str(&board).unwrap();
     let panels = board["panels"].as_array().unwrap().iter();
     for target in panels.flat_map(|panel| panel["targets"].as_array().unwrap()) {
@@ -109,7 +109,7 @@ fn a_package_has_all_that_a_server_needs() {
         "/usr/lib/systemd/system/roost.service",
         "/usr/lib/systemd/system/roost-addresses.service",
         "/usr/share/bash-completion/completions/roost",
-        "/usr/share/doc/roost/docs/operations.md",
+        "/usr/share/doc/roost/docs/operations/install.md",
         "/usr/share/doc/roost/examples/node.toml",
         "/usr/share/man/man1/roost-device-create.1.gz",
         "/usr/share/roost/grafana/roost.board.json",

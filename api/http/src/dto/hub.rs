@@ -48,6 +48,6 @@ fn limits() -> Object {
     });
     limits
         .schema_type(Type::Object)
-        .description(Some("What the hub allows; docs/settings.md explains each."))
+        .description(Some("What the hub allows; docs/reference/settings.md explains each."))
         .build()
 }

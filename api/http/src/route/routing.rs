@@ -20,7 +20,7 @@ use crate::respond::{self, Answer};
 )]
 struct RoutingSchema {
     /// A list for each kind: `eventHubs`, `serviceBusQueues`, `serviceBusTopics`, `storageContainers`, `http`,
-    /// `kafka`, `postgresql`, `mqtt`, `amqp`, `nats`, `influxdb`, `objects`. docs/endpoints.md has their members.
+    /// `kafka`, `postgresql`, `mqtt`, `amqp`, `nats`, `influxdb`, `objects`. docs/guides/endpoints.md has their members.
     #[schema(value_type = Option<Object>)]
     endpoints: (),
     routes: Option<Vec<RouteSchema>>,
@@ -39,7 +39,7 @@ pub(super) struct RouteSchema {
     name: String,
     /// `DeviceMessages` (the default), `TwinChangeEvents`, `DeviceLifecycleEvents` or `DeviceConnectionStateEvents`.
     source: Option<String>,
-    /// Absent is true; docs/conditions.md has the language.
+    /// Absent is true; docs/reference/conditions.md has the language.
     condition: Option<String>,
     /// Exactly one.
     endpoint_names: Vec<String>,

@@ -10,7 +10,7 @@ use crate::files;
 
 #[derive(Debug, Args)]
 pub(super) struct Members {
-    /// Its address; docs/endpoints.md has the form for each kind
+    /// Its address; docs/guides/endpoints.md has the form for each kind
     #[arg(long, help_heading = "Where")]
     url: Option<String>,
     /// Of Azure Storage, Event Hubs or Service Bus; a secret

@@ -22,7 +22,7 @@ Examples:
   roost hub address remove hub.example.com fd00::61
 
 One node holds each address. When it stops or dies, or the hub moves, another one takes it. Each node
-needs `roost addresses` beside it: see docs/addresses.md. These commands take the cluster key, if there
+needs `roost addresses` beside it: see docs/operations/floating-ips.md. These commands take the cluster key, if there
 is one. Give them --via NODE if the hub's name leads to an address that they move.";
 
 /// Give a hub IP addresses that stay with it, whichever node serves them

@@ -25,7 +25,7 @@ Examples:
   roost hub move b.example.com --to all    spread it over all nodes again
 
 The hub serves meanwhile. Its partitions are copied, the new nodes take over, its addresses follow, and
-the old nodes free their disks. Ctrl-C leaves the move running. See docs/moves.md.";
+the old nodes free their disks. Ctrl-C leaves the move running. See docs/operations/moving-a-hub.md.";
 
 const POLL: Duration = Duration::from_millis(500);
 /// The node that is asked may die, or the address that leads to it may move.

@@ -1,6 +1,6 @@
 //! The language of routes' conditions: one three-valued expression over a message and its sender's twin.
 //!
-//! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". `docs/conditions.md` has the rules.
+//! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". `docs/reference/conditions.md` has the rules.
 
 mod evaluate;
 mod expression;

@@ -98,12 +98,12 @@ fn every_limit_is_used() {
 
 #[test]
 fn every_limit_of_a_hub_is_explained_with_its_default() {
-    let page = std::fs::read_to_string(tree::root().join("docs/settings.md")).unwrap();
+    let page = std::fs::read_to_string(tree::root().join("docs/reference/settings.md")).unwrap();
     let limits = serde_json::to_value(Limits::default()).unwrap();
     let limits = limits.as_object().unwrap().iter();
     let missing: Vec<_> = limits
         .map(|(name, default)| format!("| `{name}` | {default} |"))
         .filter(|row| !page.contains(row))
         .collect();
-    assert!(missing.is_empty(), "docs/settings.md lacks {missing:#?}");
+    assert!(missing.is_empty(), "docs/reference/settings.md lacks {missing:#?}");
 }

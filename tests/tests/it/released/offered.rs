@@ -45,7 +45,7 @@ fn offered() -> BTreeSet<String> {
     // Other tests hold both pages against the code.
     let api = serde_json::from_str(&read("openapi.json")).unwrap();
     document::list(&api, &mut offered);
-    for line in read("metrics.md").lines() {
+    for line in read("reference/metrics.md").lines() {
         metric(line, &mut offered);
     }
     offered

@@ -72,7 +72,7 @@ fn connect(caller: &Caller) -> Peer {
 
 #[test]
 fn every_kind_of_link_in_the_documented_metrics_has_its_row() {
-    let page = std::fs::read_to_string(tree::root().join("docs/metrics.md")).unwrap();
+    let page = std::fs::read_to_string(tree::root().join("docs/reference/metrics.md")).unwrap();
     let (_, labels) = page
         .lines()
         .find_map(|line| line.split_once("attached links:"))
