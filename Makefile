@@ -9,13 +9,15 @@ DATA ?= roost-data
 MINUTES ?= 10
 FAULTS ?=
 OLD ?=
+T ?=
+SUITE ?= it
 SECONDS_EACH ?= 300
 CARGO := scripts/cargo.sh
 SETUP := scripts/setup.sh
 FLAGS := --release --ignore-rust-version
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check test test-endpoints chaos package test-install fuzz bench fmt lint clean-data
+.PHONY: help setup build dev check it test test-endpoints chaos package test-install fuzz bench fmt lint clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -35,6 +37,10 @@ dev: ## build and start three nodes on this machine (NODES=3 DATA=roost-data)
 check: ## the quick part: format, lints, unit tests and the rules of the house
 	@$(SETUP) build
 	@scripts/check.sh
+
+it: ## integration tests whose names contain T=FILTER, against an unoptimized node (SUITE=it)
+	@$(SETUP) build nodes tests
+	@scripts/it.sh $(SUITE) $(T)
 
 test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs
 	@scripts/test.sh

@@ -6,5 +6,5 @@ cd "$(dirname "$0")/.."
 scripts/cargo.sh fmt --all -- --check
 scripts/cargo.sh clippy --release --ignore-rust-version --workspace --all-targets -- -D warnings
 # The simulation's stories take a minute.
-scripts/test-unoptimized.sh --lib --bins -- --skip sim::stories
-scripts/test-unoptimized.sh --test it house::
+scripts/unoptimized.sh test --lib --bins -- --skip sim::stories
+scripts/unoptimized.sh test --test it house::

@@ -3,7 +3,24 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-step() { printf '\n== %s\n' "$*"; }
+times=
+current=
+end_step() {
+  if [ -n "$current" ]; then
+    local took=$((SECONDS - began))
+    times+=$(printf '%3d min %02d s  %s' $((took / 60)) $((took % 60)) "$current")$'\n'
+  fi
+}
+step() {
+  end_step
+  current=$1 began=$SECONDS
+  printf '\n== %s\n' "$current"
+}
+print_times() {
+  end_step
+  printf '\n== time of each step\n%s%3d min %02d s  in all\n' "$times" $((SECONDS / 60)) $((SECONDS % 60))
+}
+trap print_times EXIT
 
 step "format"
 scripts/cargo.sh fmt --all -- --check
@@ -11,7 +28,7 @@ step "lints"
 scripts/cargo.sh clippy --release --ignore-rust-version --workspace --all-targets -- -D warnings
 step "unit tests"
 # Optimizing every crate a second time takes far longer than these tests run.
-scripts/test-unoptimized.sh --lib --bins --no-fail-fast
+scripts/unoptimized.sh test --lib --bins --no-fail-fast
 step "binary"
 # Tests turn on further features of dependencies: built without them, the upper crates would be compiled twice.
 scripts/build.sh --test '*'
