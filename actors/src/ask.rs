@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roost_cluster::rpc;
 use roost_cluster::rpc::CallError;
-use roost_model::{ErrorCode, NodeId, PartitionId};
+use roost_model::{ErrorCode, Level, NodeId, PartitionId};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -96,6 +96,9 @@ async fn send_request<R: Request>(
             Err(_) => Err(unanswered(&CallError::TimedOut, may_repeat)),
         };
     }
+    if R::LEVEL > Level::FIRST {
+        check_level(node, context.cluster.network().newest_level(node), R::LEVEL)?;
+    }
     let deadline = give_up
         .saturating_duration_since(Instant::now())
         .max(Duration::from_millis(1));
@@ -107,6 +110,20 @@ async fn send_request<R: Request>(
         decode_answer::<R>(&bytes)
     });
     decoded.await.unwrap_or(Err(Refused::Unknown))
+}
+
+/// Refuses a request that the node's release does not know. `known` is none without a link to the node.
+fn check_level(node: NodeId, known: Option<Level>, needed: Level) -> Result<(), Refused> {
+    match known {
+        Some(known) if known >= needed => Ok(()),
+        Some(_) => Err(Refused::rejected(
+            ErrorCode::GenericConflict,
+            format!(
+                "node {node} runs an older release that does not know the request: upgrade it first"
+            ),
+        )),
+        None => Err(Refused::NotLeader(None)),
+    }
 }
 
 /// Turns a failed call into a refusal, by the request's retry rule.
@@ -128,6 +145,17 @@ fn unanswered(error: &CallError, may_repeat: bool) -> Refused {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_request_goes_only_to_a_node_whose_release_knows_it() {
+        let check = |known| check_level(NodeId(2), known, Level::ROUTES);
+        assert_eq!(check(Some(Level::ROUTES)), Ok(()));
+        assert!(matches!(
+            check(Some(Level::MOVES)),
+            Err(Refused::Rejected { .. })
+        ));
+        assert_eq!(check(None), Err(Refused::NotLeader(None)));
+    }
 
     #[test]
     fn only_unstarted_or_idempotent_requests_are_sent_again() {

@@ -3,13 +3,13 @@
 //! The table below has one row for each request:
 //!
 //! ```text
-//! Request [its tags] -> [the answer's tags] Answer, server, retry rule;
+//! Request [its tags] -> [the answer's tags] Answer, server, retry rule, level;
 //! ```
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 25 and 12) and may answer under `[0]`; it is sent only to nodes whose level
-//! knows it. No message names its hub: the cluster layer carries that.
+//! tag (the next are 25 and 12) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! whose release knows its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod credential;
 pub(crate) mod encoding;
@@ -40,85 +40,85 @@ use session::{CloseReason, EdgeAnswer};
 
 request::requests! {
     session {
-        AttachSession [0] -> [1] session::Attached, AtDeviceActor, Always;
-        DetachSession [1] -> [0] (), AtDeviceActor, Always;
-        ConfirmSessions [2] -> [2] Vec<Option<CloseReason>>, AtPartitionActor, Always;
-        SetSubscriptions [15] -> [14] Option<u64>, AtDeviceActor, Always;
-        ProveCredential [22] -> [16] session::Proved, AtDeviceActor, Always;
-        CloseSession [1] -> [] EdgeAnswer, AtNode, Always;
-        PromptConfirmation [8] -> [0] (), AtNode, Always;
-        CheckSessionsHeld [9] -> [19] Vec<bool>, AtNode, Always;
+        AttachSession [0] -> [1] session::Attached, AtDeviceActor, Always, 1;
+        DetachSession [1] -> [0] (), AtDeviceActor, Always, 1;
+        ConfirmSessions [2] -> [2] Vec<Option<CloseReason>>, AtPartitionActor, Always, 1;
+        SetSubscriptions [15] -> [14] Option<u64>, AtDeviceActor, Always, 1;
+        ProveCredential [22] -> [16] session::Proved, AtDeviceActor, Always, 1;
+        CloseSession [1] -> [] EdgeAnswer, AtNode, Always, 1;
+        PromptConfirmation [8] -> [0] (), AtNode, Always, 1;
+        CheckSessionsHeld [9] -> [19] Vec<bool>, AtNode, Always, 1;
     }
     telemetry {
-        SendEvents [3] -> [0] (), AtDeviceActor, IfNotStarted;
+        SendEvents [3] -> [0] (), AtDeviceActor, IfNotStarted, 1;
     }
     twin {
-        ReadTwin [19, 0] -> [15, 0] twin::TwinRecord, AtLeader, Always;
-        ChangeTwin [19, 1] -> [15, 0] twin::TwinRecord, AtLeader, IfNotStarted;
-        FetchOwnTwin [19, 2] -> [15, 1] Option<Vec<u8>>, AtLeader, Always;
-        ReportProperties [19, 3] -> [15, 2] Vec<Result<u64, Refused>>, AtLeader, IfNotStarted;
-        ReadMissedDesired [19, 4] -> [15, 3] Vec<twin::MissedChanges>, AtLeader, Always;
-        DeliverDesired [2] -> [] EdgeAnswer, AtNode, Always;
+        ReadTwin [19, 0] -> [15, 0] twin::TwinRecord, AtLeader, Always, 1;
+        ChangeTwin [19, 1] -> [15, 0] twin::TwinRecord, AtLeader, IfNotStarted, 1;
+        FetchOwnTwin [19, 2] -> [15, 1] Option<Vec<u8>>, AtLeader, Always, 1;
+        ReportProperties [19, 3] -> [15, 2] Vec<Result<u64, Refused>>, AtLeader, IfNotStarted, 1;
+        ReadMissedDesired [19, 4] -> [15, 3] Vec<twin::MissedChanges>, AtLeader, Always, 1;
+        DeliverDesired [2] -> [] EdgeAnswer, AtNode, Always, 1;
     }
     queue {
-        SendMessage [17, 0] -> [13, 0] queue::EnqueuedMessage, AtDeviceActor, IfNotStarted;
+        SendMessage [17, 0] -> [13, 0] queue::EnqueuedMessage, AtDeviceActor, IfNotStarted, 1;
         ReceiveMessage [17, 0]
-            -> [13, 1] Option<queue::ReceivedMessage>, AtDeviceActor, IfNotStarted;
-        SettleReceived [17, 0] -> [0] (), AtDeviceActor, IfNotStarted;
-        ResubmitMessage [17, 0] -> [13, 4] u64, AtDeviceActor, IfNotStarted;
-        ListMessages [17, 1, 0] -> [13, 2] Vec<WaitingMessage>, AtLeader, Always;
-        ListDeadLetters [17, 1, 1] -> [13, 3] Vec<DeadLetterView>, AtLeader, Always;
-        RemoveDeadLetters [17, 1, 2] -> [13, 4] u64, AtLeader, IfNotStarted;
-        PurgeMessages [17, 1, 3] -> [13, 4] u64, AtLeader, IfNotStarted;
+            -> [13, 1] Option<queue::ReceivedMessage>, AtDeviceActor, IfNotStarted, 1;
+        SettleReceived [17, 0] -> [0] (), AtDeviceActor, IfNotStarted, 1;
+        ResubmitMessage [17, 0] -> [13, 4] u64, AtDeviceActor, IfNotStarted, 1;
+        ListMessages [17, 1, 0] -> [13, 2] Vec<WaitingMessage>, AtLeader, Always, 1;
+        ListDeadLetters [17, 1, 1] -> [13, 3] Vec<DeadLetterView>, AtLeader, Always, 1;
+        RemoveDeadLetters [17, 1, 2] -> [13, 4] u64, AtLeader, IfNotStarted, 1;
+        PurgeMessages [17, 1, 3] -> [13, 4] u64, AtLeader, IfNotStarted, 1;
         ReceiveFeedback [17, 1, 4]
-            -> [13, 5] Option<(LockToken, FeedbackBatch)>, AtLeader, IfNotStarted;
-        SettleFeedbackBatch [17, 1, 5] -> [0] (), AtLeader, IfNotStarted;
-        DeliverMessages [2] -> [] EdgeAnswer, AtNode, Always;
+            -> [13, 5] Option<(LockToken, FeedbackBatch)>, AtLeader, IfNotStarted, 1;
+        SettleFeedbackBatch [17, 1, 5] -> [0] (), AtLeader, IfNotStarted, 1;
+        DeliverMessages [2] -> [] EdgeAnswer, AtNode, Always, 1;
     }
     method {
-        InvokeMethod [16] -> [0] (), AtDeviceActor, IfNotStarted;
-        DeliverMethod [2] -> [] EdgeAnswer, AtNode, IfNotStarted;
-        ReturnMethodResult [3] -> [0] (), AtNode, Always;
-        IsResultAwaited [10] -> [19, 1] bool, AtNode, Always;
+        InvokeMethod [16] -> [0] (), AtDeviceActor, IfNotStarted, 1;
+        DeliverMethod [2] -> [] EdgeAnswer, AtNode, IfNotStarted, 1;
+        ReturnMethodResult [3] -> [0] (), AtNode, Always, 1;
+        IsResultAwaited [10] -> [19, 1] bool, AtNode, Always, 1;
     }
     registry {
-        RegisterIdentity [4] -> [3] registry::IdentityView, AtDeviceActor, IfNotStarted;
-        ChangeIdentity [5] -> [3] registry::IdentityView, AtDeviceActor, IfNotStarted;
-        RemoveIdentity [6] -> [0] (), AtDeviceActor, IfNotStarted;
-        ReadIdentity [7] -> [3] registry::IdentityView, AtLeader, Always;
-        ListDevices [8] -> [4] Vec<registry::IdentityView>, AtLeader, Always;
-        ListModules [9] -> [4] Vec<registry::IdentityView>, AtLeader, Always;
-        ReadStatistics [10] -> [5] registry::RegistryStatistics, AtLeader, Always;
-        ApplyBulk [18, 0] -> [8, 0] Vec<(u32, ItemFailure)>, AtLeader, If(Self::is_idempotent);
+        RegisterIdentity [4] -> [3] registry::IdentityView, AtDeviceActor, IfNotStarted, 1;
+        ChangeIdentity [5] -> [3] registry::IdentityView, AtDeviceActor, IfNotStarted, 1;
+        RemoveIdentity [6] -> [0] (), AtDeviceActor, IfNotStarted, 1;
+        ReadIdentity [7] -> [3] registry::IdentityView, AtLeader, Always, 1;
+        ListDevices [8] -> [4] Vec<registry::IdentityView>, AtLeader, Always, 1;
+        ListModules [9] -> [4] Vec<registry::IdentityView>, AtLeader, Always, 1;
+        ReadStatistics [10] -> [5] registry::RegistryStatistics, AtLeader, Always, 1;
+        ApplyBulk [18, 0] -> [8, 0] Vec<(u32, ItemFailure)>, AtLeader, If(Self::is_idempotent), 1;
         ReplaceKeys [18, 1]
-            -> [8, 1] Vec<Result<SymmetricKeys, ItemFailure>>, AtLeader, IfNotStarted;
-        ReadConnection [18, 2] -> [8, 2] registry::ConnectionView, AtLeader, Always;
+            -> [8, 1] Vec<Result<SymmetricKeys, ItemFailure>>, AtLeader, IfNotStarted, 1;
+        ReadConnection [18, 2] -> [8, 2] registry::ConnectionView, AtLeader, Always, 1;
     }
     query {
-        RunQuerySlice [20] -> [9] query::QueryAnswer, AtLeader, Always;
+        RunQuerySlice [20] -> [9] query::QueryAnswer, AtLeader, Always, 1;
     }
     events {
-        ReadPartitionInfo [11] -> [6] events::PartitionInfo, AtLeader, Always;
-        ReadCheckpoint [12] -> [7] Option<events::Checkpoint>, AtLeader, Always;
-        WriteCheckpoint [13] -> [7, 1] events::Checkpoint, AtLeader, Always;
-        RemoveCheckpoint [14] -> [0] (), AtLeader, Always;
-        ReadEvents [5] -> [17] events::EncodedPage, AtNode, Always;
+        ReadPartitionInfo [11] -> [6] events::PartitionInfo, AtLeader, Always, 1;
+        ReadCheckpoint [12] -> [7] Option<events::Checkpoint>, AtLeader, Always, 1;
+        WriteCheckpoint [13] -> [7, 1] events::Checkpoint, AtLeader, Always, 1;
+        RemoveCheckpoint [14] -> [0] (), AtLeader, Always, 1;
+        ReadEvents [5] -> [17] events::EncodedPage, AtNode, Always, 1;
     }
     readers {
-        AcquireLease [23, 0] -> [18, 0] readers::LeaseStamp, AtLeader, Always;
-        RenewLeases [23, 1] -> [18, 1] Vec<Option<readers::LeaseDenial>>, AtLeader, Always;
-        PromptLeaseRenewal [6] -> [0] (), AtNode, Always;
-        EvictReaders [7] -> [0] (), AtNode, Always;
+        AcquireLease [23, 0] -> [18, 0] readers::LeaseStamp, AtLeader, Always, 1;
+        RenewLeases [23, 1] -> [18, 1] Vec<Option<readers::LeaseDenial>>, AtLeader, Always, 1;
+        PromptLeaseRenewal [6] -> [0] (), AtNode, Always, 1;
+        EvictReaders [7] -> [0] (), AtNode, Always, 1;
     }
     revocation {
-        RevalidateSessions [21] -> [0] (), AtLeader, Always;
-        AwaitRevision [4] -> [0] (), AtNode, Always;
+        RevalidateSessions [21] -> [0] (), AtLeader, Always, 1;
+        AwaitRevision [4] -> [0] (), AtNode, Always, 1;
     }
     routing {
-        ReadLanes [24] -> [0] Vec<routing::LaneReport>, AtLeader, Always;
+        ReadLanes [24] -> [0] Vec<routing::LaneReport>, AtLeader, Always, 5;
     }
     trouble {
-        ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always;
+        ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always, 2;
     }
 }
 

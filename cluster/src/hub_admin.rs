@@ -14,9 +14,10 @@ use tokio::time::{sleep, timeout};
 use crate::ids::partition_group;
 use crate::message_kinds;
 use crate::meta::{
-    HubCertificate, MetaCommand, MetaOutcome, MetaRejection, MetaState, NewUnit, PlacementCommand,
+    HubCertificate, MetaCommand, MetaOutcome, MetaRejection, NewUnit, PlacementCommand,
+    UPGRADE_UNFINISHED,
 };
-use crate::propose::MetaUnavailable;
+use crate::propose::{APPLY_TIMEOUT, MetaUnavailable};
 use crate::refusal::{MALFORMED, NOT_READY, refused};
 use crate::rpc::Refused;
 use crate::shared::{Cluster, Shared};
@@ -25,17 +26,13 @@ use crate::shared::{Cluster, Shared};
 pub const CLUSTER_KEY_NAME: &str = "clusteroperator";
 /// How long the partitions of a new hub may take to elect their first leaders.
 pub(crate) const FIRST_ELECTIONS: Duration = Duration::from_secs(10);
-/// How long a node may take to apply a committed change.
-const APPLY: Duration = Duration::from_secs(3);
 const RECHECK: Duration = Duration::from_millis(50);
 
 /// Why the hubs are as before, or it is not known whether they are.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HubAdminError {
     /// Nodes may still go back to a release that does not know the change.
-    #[error(
-        "the cluster's upgrade is not finished: when all nodes run this release, run `roost cluster upgrade`"
-    )]
+    #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
     /// The meta group refused.
     #[error(transparent)]
@@ -148,8 +145,10 @@ impl Cluster {
 
     pub(crate) async fn change_hubs(&self, command: MetaCommand) -> Result<(), HubAdminError> {
         let shared = self.shared();
-        self.require_level(command.level()).await?;
         match shared.propose_meta(command).await? {
+            MetaOutcome::Rejected(MetaRejection::UpgradeUnfinished) => {
+                return Err(HubAdminError::UpgradeUnfinished);
+            }
             MetaOutcome::Rejected(rejection) => return Err(rejection.into()),
             MetaOutcome::Revised(revision) => shared.await_revision_everywhere(revision).await,
             MetaOutcome::Done => {}
@@ -161,21 +160,18 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
-    /// Whether this node's meta state meets a condition within [`APPLY`].
-    pub(crate) async fn await_meta(&self, condition: impl Fn(&MetaState) -> bool) -> bool {
-        let mut meta = self.meta_state.clone();
-        let met = timeout(APPLY, meta.wait_for(|meta| condition(meta))).await;
-        matches!(met, Ok(Ok(_)))
-    }
-
     /// A node that does not answer learns of the change from the log.
     async fn await_revision_everywhere(&self, revision: u64) {
         let question = Bytes::copy_from_slice(&revision.to_le_bytes());
         let meta = self.meta_state();
         let peers = meta.nodes.keys().filter(|node| self.network.is_up(**node));
         let ask = |peer| {
-            self.network
-                .call(peer, message_kinds::AWAIT_REVISION, question.clone(), APPLY)
+            self.network.call(
+                peer,
+                message_kinds::AWAIT_REVISION,
+                question.clone(),
+                APPLY_TIMEOUT,
+            )
         };
         let here = self.await_meta(|meta| meta.revision >= revision);
         tokio::join!(here, join_all(peers.copied().map(ask)));

@@ -17,6 +17,7 @@ mod version;
 pub use access::AccessCommand;
 pub use command::{AddressCommand, MetaCommand, NewUnit, PlacementCommand};
 pub(crate) use machine::{MetaMachine, decode_command, encode_command};
+pub(crate) use outcome::UPGRADE_UNFINISHED;
 pub use outcome::{MetaOutcome, MetaRejection};
 pub use records::{AddressRecord, Move, MovePhase, Usage};
 pub use settings::{HubCertificate, HubSettings};

@@ -5,10 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
 use roost_model::{NodeId, codec};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::message_kinds;
-use crate::meta::{MetaCommand, MetaOutcome, decode_command, encode_command};
+use crate::meta::{
+    MetaCommand, MetaOutcome, MetaRejection, MetaState, decode_command, encode_command,
+};
 use crate::raft::types::{Proposal, Reply};
 use crate::refusal::{MALFORMED, NOT_LEADER, NOT_READY, UNCERTAIN, refused};
 use crate::rpc::{CallError, Refused};
@@ -18,6 +20,8 @@ const VERSION: u8 = 1;
 const DEADLINE: Duration = Duration::from_secs(10);
 /// How long one node may take to answer.
 const ASK: Duration = Duration::from_secs(3);
+/// How long a node may take to apply a committed change.
+pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(50);
 
 /// The meta group did not answer in time, or it is not known whether it did what was asked.
@@ -49,10 +53,25 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
+    /// Whether this node's meta state meets a condition within [`APPLY_TIMEOUT`].
+    pub(crate) async fn await_meta(&self, condition: impl Fn(&MetaState) -> bool) -> bool {
+        let mut meta = self.meta_state.clone();
+        let met = timeout(APPLY_TIMEOUT, meta.wait_for(|meta| condition(meta))).await;
+        matches!(met, Ok(Ok(_)))
+    }
+
+    /// The one way into the meta group's log, so the one place that checks a command's level.
     pub(crate) async fn propose_meta(
         &self,
         command: MetaCommand,
     ) -> Result<MetaOutcome, MetaUnavailable> {
+        // The level may have been raised a moment ago, through another node.
+        if !self
+            .await_meta(|meta| command.is_allowed_at(meta.level))
+            .await
+        {
+            return Ok(MetaOutcome::Rejected(MetaRejection::UpgradeUnfinished));
+        }
         let payload = encode_command(&command);
         let deadline = Instant::now() + DEADLINE;
         // Why an earlier attempt may have been written.

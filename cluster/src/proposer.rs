@@ -19,13 +19,13 @@ use futures::{FutureExt as _, StreamExt as _};
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use roost_engine::SeededBug;
-use roost_model::{NodeId, UnitId};
+use roost_model::{Level, NodeId, UnitId};
 use roost_partition::{AppendEvents, AppendRejection, Command, Envelope, HubEvents, Outcome};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::clock::Clock;
-use crate::meta::MetaState;
+use crate::meta::{MetaState, UPGRADE_UNFINISHED};
 use crate::metrics;
 use crate::raft::Raft;
 use crate::raft::encoding::log_id;
@@ -39,6 +39,9 @@ const IN_FLIGHT: usize = 4;
 const SLOW: Duration = Duration::from_millis(30);
 /// An entry takes in no more once it has this many bytes.
 const ENTRY_BYTES: usize = 512 << 10;
+/// The longest proposal to any group. An append request holds up to 4 MiB of entries and one more, and must fit a frame
+/// between nodes: a longer entry would stop its group for good.
+pub(crate) const MAX_PROPOSAL_BYTES: usize = 10 << 20;
 
 /// Why a proposal has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +55,14 @@ pub enum ProposeError {
     /// The replica has stopped. Nothing was written.
     #[error("the replica has stopped")]
     Stopped,
+    /// Some nodes may run a release that cannot apply the command. Nothing was written.
+    #[error("{UPGRADE_UNFINISHED}")]
+    UpgradeUnfinished,
+    /// The entry could not be sent to the other replicas. Nothing was written.
+    #[error(
+        "the change takes {0} bytes, and one entry of the log holds at most {MAX_PROPOSAL_BYTES}: split it"
+    )]
+    TooLarge(usize),
 }
 
 /// A refused record of an append, by its place in the append.
@@ -61,6 +72,7 @@ pub type Exceptions = Vec<(u32, AppendRejection)>;
 #[derive(Debug, Clone)]
 pub(crate) struct Proposer {
     queue: mpsc::Sender<Item>,
+    meta: watch::Receiver<Arc<MetaState>>,
 }
 
 #[derive(Debug)]
@@ -110,8 +122,8 @@ impl Proposer {
         meta: watch::Receiver<Arc<MetaState>>,
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(QUEUE);
-        tokio::spawn(run(raft, unit, clock, meta, waiting));
-        Proposer { queue }
+        tokio::spawn(run(raft, unit, clock, meta.clone(), waiting));
+        Proposer { queue, meta }
     }
 
     /// Proposes a command; the outcome is durable on a majority when it comes.
@@ -168,11 +180,34 @@ impl Proposer {
         Ok(outcome)
     }
 
+    /// The one way into the log, so the one place that checks a command's level and size.
     async fn enqueue(&self, item: Item) -> Result<(), ProposeError> {
+        let (commands, records) = match &item.work {
+            Proposed::Command(command, _) => (std::slice::from_ref(command), 0),
+            Proposed::Commands(commands, _) => (commands.as_slice(), 0),
+            Proposed::Append(append, _) => (&[][..], append.records.len()),
+        };
+        check(commands, records, || self.meta.borrow().level)?;
         self.queue
             .send(item)
             .await
             .map_err(|_| ProposeError::Stopped)
+    }
+}
+
+/// Refuses what a replica could not receive or apply. `records` is the length of appended events.
+fn check(
+    commands: &[Command],
+    records: usize,
+    cluster_level: impl FnOnce() -> Level,
+) -> Result<(), ProposeError> {
+    let needed = commands.iter().map(Command::level).max();
+    if needed.is_some_and(|needed| needed > Level::FIRST && needed > cluster_level()) {
+        return Err(ProposeError::UpgradeUnfinished);
+    }
+    match records + commands.iter().map(Command::size_hint).sum::<usize>() {
+        ..=MAX_PROPOSAL_BYTES => Ok(()),
+        bytes => Err(ProposeError::TooLarge(bytes)),
     }
 }
 
@@ -397,5 +432,24 @@ impl Entry {
             }));
             self.count = 0;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::routing::LaneId;
+    use roost_partition::DeleteLane;
+
+    use super::*;
+
+    #[test]
+    fn a_command_above_the_level_of_the_cluster_or_too_long_for_a_frame_is_refused() {
+        let of_routes = [Command::DeleteLane(DeleteLane(LaneId::default()))];
+        let early = check(&of_routes, 0, || Level::MOVES);
+        assert_eq!(early, Err(ProposeError::UpgradeUnfinished));
+        assert_eq!(check(&of_routes, 0, || Level::ROUTES), Ok(()));
+        assert_eq!(check(&[], MAX_PROPOSAL_BYTES, || Level::FIRST), Ok(()));
+        let long = check(&[], MAX_PROPOSAL_BYTES + 1, || Level::FIRST);
+        assert_eq!(long, Err(ProposeError::TooLarge(MAX_PROPOSAL_BYTES + 1)));
     }
 }

@@ -82,9 +82,9 @@ fn code(rejection: &MetaRejection) -> ErrorCode {
         MetaRejection::PreconditionFailed | MetaRejection::AuthorityChanged => {
             ErrorCode::PreconditionFailed
         }
-        MetaRejection::NameTaken(_) | MetaRejection::AddressIsAlias(_) => {
-            ErrorCode::GenericConflict
-        }
+        MetaRejection::NameTaken(_)
+        | MetaRejection::AddressIsAlias(_)
+        | MetaRejection::UpgradeUnfinished => ErrorCode::GenericConflict,
         MetaRejection::UnknownUnit => ErrorCode::IotHubNotFound,
         MetaRejection::UnknownAuthority => ErrorCode::CertificateNotFound,
         MetaRejection::LastOwner | MetaRejection::UnknownPolicy => ErrorCode::InvalidOperation,

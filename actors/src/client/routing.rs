@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use roost_cluster::MetaCommand;
 use roost_model::routing::{EndpointKind, Health, HubRouting, InvalidRouting, Routing};
-use roost_model::{ErrorCode, Level, Precondition};
+use roost_model::{ErrorCode, Precondition};
 
 use super::HubClient;
 use crate::wire::error::HubError;
@@ -38,8 +38,6 @@ impl HubClient {
         document: Routing,
         precondition: Precondition,
     ) -> Result<Arc<HubRouting>, HubError> {
-        let upgraded = self.context.cluster.require_level(Level::ROUTES).await;
-        upgraded.map_err(|error| HubError::new(ErrorCode::GenericConflict, error.to_string()))?;
         loop {
             let stored = self.routing();
             if !precondition.allows(Some(stored.etag)) {

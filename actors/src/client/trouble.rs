@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::{Identity, Level, NodeId};
+use roost_model::Identity;
 
 use super::HubClient;
 use crate::ask;
@@ -13,22 +13,17 @@ use crate::wire::trouble::{ReadTroubles, Trouble};
 
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Nodes that know less are not asked.
-const SINCE: Level = Level(2);
 
 impl HubClient {
     /// The troubles of an identity in the last day, the latest first: refused connections, messages
     /// and requests, and other clients that use it. Each node reports those since its start; an
-    /// unreachable node is left out.
+    /// unreachable node, or one of the first release, is left out.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
     pub async fn troubles(&self, identity: &Identity) -> Result<Vec<Trouble>, HubError> {
         let context = &self.context;
-        let me = context.cluster.me();
-        let network = context.cluster.network();
-        let knows = |node: &NodeId| *node == me || network.newest_level(*node) >= Some(SINCE);
-        let asked = context.nodes().into_iter().filter(knows).map(|node| {
+        let asked = context.nodes().into_iter().map(|node| {
             let identity = identity.clone();
             ask::node(context, node, ReadTroubles { identity }, TIMEOUT)
         });

@@ -105,6 +105,12 @@ impl From<ProposeError> for Refused {
             ProposeError::NotLeader { leader } => Refused::NotLeader(leader),
             ProposeError::Unknown => Refused::Unknown,
             ProposeError::Stopped => Refused::NotLeader(None::<NodeId>),
+            ProposeError::UpgradeUnfinished => {
+                Refused::rejected(ErrorCode::GenericConflict, error.to_string())
+            }
+            ProposeError::TooLarge(_) => {
+                Refused::rejected(ErrorCode::MessageTooLarge, error.to_string())
+            }
         }
     }
 }

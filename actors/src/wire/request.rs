@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use bincode::{Decode, Encode};
-use roost_model::PartitionId;
+use roost_model::{Level, PartitionId};
 
 use super::Call;
 use super::error::Refused;
@@ -17,6 +17,8 @@ pub(crate) trait Request:
     type Server: Server;
     type Address: Address;
     const RETRY: Retry<Self>;
+    /// The level since which nodes know it.
+    const LEVEL: Level;
     const TAGS: &'static [u8];
     const ANSWER_TAGS: &'static [u8];
 
@@ -113,7 +115,8 @@ pub(crate) trait Route<R: Request, S> {
 /// Implements [`Request`] for each row, and defines `Call`.
 macro_rules! requests {
     ($($module:ident {
-        $($name:ident $tags:tt -> $answer_tags:tt $answer:ty, $server:ident, $retry:expr;)*
+        $($name:ident $tags:tt -> $answer_tags:tt $answer:ty, $server:ident, $retry:expr,
+            $level:literal;)*
     })*) => {
         /// Any request with the port for its answer.
         pub(crate) enum Call {
@@ -156,6 +159,7 @@ macro_rules! requests {
             type Server = request::$server;
             type Address = <request::$server as request::Server>::Address;
             const RETRY: request::Retry<Self> = $retry;
+            const LEVEL: roost_model::Level = roost_model::Level($level);
             const TAGS: &'static [u8] = &$tags;
             const ANSWER_TAGS: &'static [u8] = &$answer_tags;
 

@@ -115,14 +115,44 @@ impl MetaCommand {
     /// The level since which nodes know the command.
     pub(crate) fn level(&self) -> Level {
         match self {
+            MetaCommand::Form { .. }
+            | MetaCommand::Announce { .. }
+            | MetaCommand::Join { .. }
+            | MetaCommand::Remove { .. }
+            | MetaCommand::CreateConsumerGroup { .. }
+            | MetaCommand::DeleteConsumerGroup { .. }
+            | MetaCommand::Access {
+                change:
+                    AccessCommand::PutPolicy { .. }
+                    | AccessCommand::DeletePolicy { .. }
+                    | AccessCommand::ReplacePolicyKey { .. }
+                    | AccessCommand::PutAuthority { .. }
+                    | AccessCommand::DeleteAuthority { .. }
+                    | AccessCommand::AskForProof { .. }
+                    | AccessCommand::VerifyAuthority { .. }
+                    | AccessCommand::PutRevocationList { .. },
+                ..
+            }
+            | MetaCommand::Configure { .. } => Level::FIRST,
             MetaCommand::Raise { .. } => Level(2),
             MetaCommand::CreateUnit(_)
             | MetaCommand::DeleteUnit(_)
             | MetaCommand::SetClusterKey(_)
             | MetaCommand::SetCertificate(..) => Level::HUBS,
-            MetaCommand::Placement(_) | MetaCommand::Address(..) => Level::MOVES,
+            MetaCommand::Placement(
+                PlacementCommand::Weigh(_)
+                | PlacementCommand::CreateUnitOn(..)
+                | PlacementCommand::BeginMove { .. }
+                | PlacementCommand::EndPhase { .. }
+                | PlacementCommand::AbortMove(_),
+            )
+            | MetaCommand::Address(
+                _,
+                AddressCommand::Add { .. }
+                | AddressCommand::Remove { .. }
+                | AddressCommand::Move { .. },
+            ) => Level::MOVES,
             MetaCommand::SetRouting(..) => Level::ROUTES,
-            _ => Level::FIRST,
         }
     }
 

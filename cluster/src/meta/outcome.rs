@@ -6,6 +6,9 @@ use bincode::{Decode, Encode};
 use roost_model::NodeId;
 use roost_model::limits::{MAX_AUTHORITIES, MAX_PARTITIONS, MAX_SERVICE_POLICIES};
 
+/// Why a command of a later level is refused.
+pub(crate) const UPGRADE_UNFINISHED: &str = "the cluster's upgrade is not finished: when all nodes run this release, run `roost cluster upgrade`";
+
 /// The answer to one [`super::MetaCommand`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MetaOutcome {
@@ -159,4 +162,7 @@ pub enum MetaRejection {
     /// The routing of all hubs together would be too large.
     #[error("the routing of a cluster's hubs takes at most {0} bytes together")]
     TooMuchRouting(usize),
+    /// Nodes may still go back to a release that does not know the command. The proposer checks this.
+    #[error("{UPGRADE_UNFINISHED}")]
+    UpgradeUnfinished,
 }

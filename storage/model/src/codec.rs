@@ -3,10 +3,18 @@
 //! A version names one layout of one type; layouts are pinned by tests on golden bytes. bincode stands
 //! nowhere else, so that it can be replaced.
 
+use bincode::de::read::Reader;
+use bincode::de::{Decoder as _, DecoderImpl};
+use bincode::error::DecodeError;
 use thiserror::Error;
 
-/// The most that decoding will set memory aside for, in bytes.
+/// The memory that decoding may reserve for a short input, in bytes. A longer input may reserve more in proportion to
+/// its length, so whatever was encoded can be decoded, and a damaged length still cannot exhaust the memory.
 pub const DECODE_LIMIT: usize = 16 * 1024 * 1024;
+/// Bytes of memory that each byte of the input adds to that: a `u128` below 251 is encoded in one byte.
+const MEMORY_PER_BYTE: usize = 16;
+/// bincode's limit is a constant. Each call claims the part of it that its input must not use.
+const BINCODE_LIMIT: usize = usize::MAX / 2;
 
 /// Why bytes can't be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -44,8 +52,8 @@ pub fn version(bytes: &[u8]) -> Option<u8> {
 
 /// Decodes a value; also gives the version it was written in.
 ///
-/// Fails on a version of 0 or above `newest`, on a value that needs more than [`DECODE_LIMIT`], and
-/// on bytes left over.
+/// Fails on a version of 0 or above `newest`, on lengths that the input cannot hold (see
+/// [`DECODE_LIMIT`]), and on bytes left over.
 pub fn decode<T: bincode::Decode<()>>(newest: u8, bytes: &[u8]) -> Result<(u8, T), CodecError> {
     decode_with(newest, bytes, |_| ())
 }
@@ -68,12 +76,43 @@ fn decode_with<Context, T: bincode::Decode<Context>>(
     if found == 0 || found > newest {
         return Err(CodecError::UnknownVersion { found, newest });
     }
-    let config = bincode::config::standard().with_limit::<DECODE_LIMIT>();
-    let (value, used) = bincode::decode_from_slice_with_context(payload, config, context(found))
+    let config = bincode::config::standard().with_limit::<BINCODE_LIMIT>();
+    let mut input = Input(payload);
+    let mut decoder = DecoderImpl::new(&mut input, config, context(found));
+    let allowed = DECODE_LIMIT.saturating_add(payload.len().saturating_mul(MEMORY_PER_BYTE));
+    let value = decoder
+        .claim_bytes_read(BINCODE_LIMIT.saturating_sub(allowed))
+        .and_then(|()| T::decode(&mut decoder))
         .map_err(|error| CodecError::Malformed(error.to_string()))?;
-    match payload.len().saturating_sub(used) {
+    match input.0.len() {
         0 => Ok((found, value)),
         trailing => Err(CodecError::TrailingBytes(trailing)),
+    }
+}
+
+/// The bytes that are still to be decoded. bincode's own reader of slices does not tell how many are left.
+struct Input<'a>(&'a [u8]);
+
+impl Reader for Input<'_> {
+    #[inline]
+    fn read(&mut self, bytes: &mut [u8]) -> Result<(), DecodeError> {
+        let Some((head, rest)) = self.0.split_at_checked(bytes.len()) else {
+            let additional = bytes.len() - self.0.len();
+            return Err(DecodeError::UnexpectedEnd { additional });
+        };
+        bytes.copy_from_slice(head);
+        self.0 = rest;
+        Ok(())
+    }
+
+    #[inline]
+    fn peek_read(&mut self, count: usize) -> Option<&[u8]> {
+        self.0.get(..count)
+    }
+
+    #[inline]
+    fn consume(&mut self, count: usize) {
+        self.0 = self.0.get(count..).unwrap_or_default();
     }
 }
 
@@ -140,11 +179,9 @@ mod tests {
 
     #[test]
     fn a_length_past_the_limit_is_refused_before_memory_is_set_aside() {
-        let mut bytes = encode(1, &(DECODE_LIMIT as u64 + 1));
-        assert!(matches!(
-            decode::<Vec<u8>>(1, &bytes),
-            Err(CodecError::Malformed(_))
-        ));
+        let mut bytes = encode(1, &(2 * DECODE_LIMIT as u64));
+        let refusal = CodecError::Malformed("LimitExceeded".to_owned());
+        assert_eq!(decode::<Vec<u8>>(1, &bytes), Err(refusal));
         bytes = encode(1, &u64::MAX);
         assert!(matches!(
             decode::<String>(1, &bytes),
@@ -153,11 +190,12 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_nearly_the_limit_is_decoded_and_one_past_it_is_not() {
-        let text = vec![0u8; DECODE_LIMIT - 16];
-        assert_eq!(decode::<Vec<u8>>(1, &encode(1, &text)), Ok((1, text)));
-        let text = vec![0u8; DECODE_LIMIT + 1];
-        assert!(decode::<Vec<u8>>(1, &encode(1, &text)).is_err());
+    fn whatever_was_encoded_is_decoded_however_large_it_is() {
+        let text = vec![0u8; 2 * DECODE_LIMIT];
+        assert!(decode::<Vec<u8>>(1, &encode(1, &text)) == Ok((1, text)));
+        // One byte each in the encoding, sixteen in memory.
+        let numbers = vec![1u128; DECODE_LIMIT / 16 + 1];
+        assert!(decode::<Vec<u128>>(1, &encode(1, &numbers)) == Ok((1, numbers)));
     }
 
     proptest! {

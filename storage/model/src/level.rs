@@ -3,6 +3,9 @@
 //! Nodes are upgraded one by one, so two releases share a cluster for a while. Everything new in logs, rows and
 //! messages belongs to a level. A cluster works at the level that every node knows, and an operator raises it once
 //! the last node runs the new release. Until then each node can go back to the old one.
+//!
+//! Every command of a log and every request between nodes names its level in an exhaustive match or in a column of
+//! its table. The function that proposes or sends it checks that level, so callers do not.
 
 use std::fmt;
 
@@ -15,6 +18,7 @@ use std::fmt;
 /// | 3 | further hubs, their certificates, and the cluster key |
 /// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
 /// | 5 | routes, and the places of their endpoints in each partition |
+/// | 6 | documents of hubs, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -31,8 +35,10 @@ impl Level {
     pub const MOVES: Self = Self(4);
     /// The first level with routes.
     pub const ROUTES: Self = Self(5);
+    /// The first level with documents of hubs.
+    pub const DOCUMENTS: Self = Self(6);
     /// The highest that this release knows.
-    pub const NEWEST: Self = Self::ROUTES;
+    pub const NEWEST: Self = Self::DOCUMENTS;
 }
 
 impl Default for Level {

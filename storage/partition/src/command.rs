@@ -84,8 +84,7 @@ impl Envelope {
     /// Reads proposed bytes.
     ///
     /// # Errors
-    /// Bytes of a newer version, cut off, with others behind them, or above
-    /// [`codec::DECODE_LIMIT`].
+    /// Bytes of a newer version, cut off, or with others behind them.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         Self::decode_up_to(Level::NEWEST, bytes)
     }
@@ -97,6 +96,40 @@ impl Envelope {
 }
 
 impl Command {
+    /// The level since which nodes can apply it. The proposer refuses it in a cluster below that.
+    pub fn level(&self) -> Level {
+        match self {
+            Self::CreateIdentity(_)
+            | Self::UpdateIdentity(_)
+            | Self::DeleteIdentity(_)
+            | Self::Attach(_)
+            | Self::Detach(_)
+            | Self::AppendEvents(_)
+            | Self::SetCheckpoint(_)
+            | Self::DeleteCheckpoint(_)
+            | Self::TrimEvents(_)
+            | Self::Subscribe(_)
+            | Self::UpdateTwin(_)
+            | Self::ReportTwin(_)
+            | Self::Queue(
+                QueueCommand::Enqueue(_)
+                | QueueCommand::Lock(_)
+                | QueueCommand::Settle(_)
+                | QueueCommand::Sweep(_)
+                | QueueCommand::Purge(_)
+                | QueueCommand::DeleteDeadLetters(_)
+                | QueueCommand::Resubmit(_)
+                | QueueCommand::LockFeedback(_)
+                | QueueCommand::SettleFeedback(_),
+            )
+            | Self::RegenerateKeys(_)
+            | Self::PutIdentity(_)
+            | Self::BuildIndex(_)
+            | Self::Renew(_) => Level::FIRST,
+            Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
+        }
+    }
+
     /// About how many bytes it takes in an entry: an entry that has enough of them takes no more.
     pub fn size_hint(&self) -> usize {
         /// Ids, keys and counters.

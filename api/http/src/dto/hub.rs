@@ -48,6 +48,8 @@ fn limits() -> Object {
     });
     limits
         .schema_type(Type::Object)
-        .description(Some("What the hub allows; docs/reference/settings.md explains each."))
+        .description(Some(
+            "What the hub allows; docs/reference/settings.md explains each.",
+        ))
         .build()
 }

@@ -105,5 +105,8 @@ fn every_limit_of_a_hub_is_explained_with_its_default() {
         .map(|(name, default)| format!("| `{name}` | {default} |"))
         .filter(|row| !page.contains(row))
         .collect();
-    assert!(missing.is_empty(), "docs/reference/settings.md lacks {missing:#?}");
+    assert!(
+        missing.is_empty(),
+        "docs/reference/settings.md lacks {missing:#?}"
+    );
 }
