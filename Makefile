@@ -23,7 +23,7 @@ help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## install all that is missing on this machine; the other commands install what they need
-	@$(SETUP) build nodes tests faults
+	@$(SETUP) build nodes tests servers faults
 
 build: ## build ./roost
 	@$(SETUP) build
@@ -39,7 +39,7 @@ check: ## the quick part: format, lints, unit tests and the rules of the house
 	@scripts/check.sh
 
 it: ## integration tests whose names contain T=FILTER, against an unoptimized node (SUITE=it)
-	@$(SETUP) build nodes tests
+	@$(SETUP) build nodes tests servers
 	@scripts/it.sh $(SUITE) $(T)
 
 test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs

@@ -47,6 +47,8 @@ need_servers() {
   need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
   need nats-server type -P nats-server
   need influxdb type -P influxd
+  need nginx-light type -P nginx
+  need pgbouncer type -P pgbouncer
 }
 
 install_missing() {

@@ -3,8 +3,8 @@
     python chaos/targets KIND HOST PKI
 
 The server listens on HOST with `server.pem` of the folder PKI. The first line printed describes the endpoint, or is
-`{"missing": PROGRAM}`. Then each line read (`down`, `up`, `read`) is answered with one line of JSON. When standard
-input ends, the server and its data go.
+`{"missing": PROGRAM}`. Then each line read calls a method of the target (`down`, `up`, `read`, `sql STATEMENT`), and
+is answered with one line of JSON. When standard input ends, the server and its data go.
 """
 
 import json
@@ -17,6 +17,7 @@ from pathlib import Path
 import brokers
 import databases
 import files
+import variants
 import webhook
 from server import Missing
 
@@ -34,6 +35,15 @@ KINDS = {
     "mosquitto": brokers.Mosquitto,
     "rabbitmq": brokers.Rabbit,
     "service-bus": brokers.RabbitAsServiceBus,
+    "plain-kafka": variants.PlainKafka,
+    "plain-nats": variants.PlainNats,
+    "nats-credentials": variants.NatsWithCredentials,
+    "plain-mosquitto": variants.PlainMosquitto,
+    "plain-influxdb": variants.PlainInflux,
+    "self-signed-postgresql": variants.SelfSignedPostgres,
+    "pgbouncer": variants.PgBouncer,
+    "nginx": variants.Nginx,
+    "small-rabbitmq": variants.SmallRabbit,
 }
 
 
@@ -49,7 +59,8 @@ def main() -> None:
             target.begin()
             answer(target.describe())
             for line in sys.stdin:
-                answer({"down": target.down, "up": target.up, "read": target.read}[line.strip()]())
+                word, *arguments = line.strip().split(" ", 1)
+                answer(getattr(target, word)(*arguments))
         except Missing as missing:
             answer({"missing": str(missing)})
         finally:

@@ -29,7 +29,7 @@ class Kafka(Target):
     def prepare(self):
         from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
-        trust = {"security.protocol": "ssl", "ssl.ca.location": self.ca}
+        trust = {"security.protocol": "ssl", "ssl.ca.location": self.ca} if self.scheme == "kafkas" else {}
         self.consumer = Consumer({"bootstrap.servers": ",".join(self.brokers), "group.id": "test", "log_level": 0} | trust)
         partitions = self.consumer.list_topics("events").topics["events"].partitions
         self.consumer.assign([TopicPartition("events", number, OFFSET_BEGINNING) for number in partitions])
@@ -52,6 +52,7 @@ class Kafka(Target):
         return [
             fault({"url": f"kafkas://{self.host}:{self.free_port()}"}, "Transient", "refused"),
             fault({"topic": "absent"}, "NotFound", "absent"),
+            fault({"url": f"kafka://{self.brokers[0]}", "caCertificate": None}, "Transient", "use kafkas://"),
         ]
 
     def read(self):
@@ -74,12 +75,14 @@ class Nats(Target):
         where = ["-a", self.host, "-p", str(self.port), "-js", "-sd", "data", "--user", USER, "--pass", PASSWORD]
         return [program("nats-server"), *where, "--tls", "--tlscert", self.certificate, "--tlskey", self.key]
 
+    def login(self):
+        return {"tls": ssl.create_default_context(cafile=self.ca), "user": USER, "password": PASSWORD}
+
     def with_stream(self, work):
         import nats
 
         async def connected():
-            trust = ssl.create_default_context(cafile=self.ca)
-            client = await nats.connect(self.endpoint()["url"], tls=trust, user=USER, password=PASSWORD)
+            client = await nats.connect(self.endpoint()["url"].split(",")[-1], **self.login())
             try:
                 return await work(client.jetstream())
             finally:
@@ -158,7 +161,7 @@ class Rabbit(Target):
 
     def begin(self):
         self.arrivals, self.epmd_port = [], str(self.free_port())
-        settings = {"listeners.tcp": "none", "listeners.ssl.1": f"{self.host}:{self.port}", "max_message_size": MAX_BYTES}
+        settings = self.settings() | {"listeners.ssl.1": f"{self.host}:{self.port}", "max_message_size": MAX_BYTES}
         settings |= {"ssl_options.certfile": self.certificate, "ssl_options.keyfile": self.key}
         settings |= {"default_user": USER, "default_pass": PASSWORD, "disk_free_limit.absolute": 1000}
         (self.folder / "rabbitmq.conf").write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
@@ -168,6 +171,9 @@ class Rabbit(Target):
         self.environment |= {"RABBITMQ_NODENAME": "rabbit@localhost", "RABBITMQ_DIST_PORT": str(self.free_port())}
         self.environment |= {"HOME": str(self.folder), "ERL_EPMD_PORT": self.epmd_port, "ERL_EPMD_ADDRESS": "127.0.0.1"}
         super().begin()
+
+    def settings(self):
+        return {"listeners.tcp": "none"}
 
     def command(self):
         return [program("rabbitmq-server")]
@@ -205,10 +211,13 @@ class Rabbit(Target):
         for method, properties, body in channel.consume("events", inactivity_timeout=1):
             if method is None:
                 break
-            self.arrivals.append(arrival(properties.headers[DEVICE], body.decode(), {name: str(value) for name, value in properties.headers.items()}))
+            self.note(properties, body)
             channel.basic_ack(method.delivery_tag)
         channel.connection.close()
         return self.arrivals
+
+    def note(self, properties, body):
+        self.arrivals.append(arrival(properties.headers[DEVICE], body.decode(), {name: str(value) for name, value in properties.headers.items()}))
 
 
 class RabbitAsServiceBus(Rabbit):

@@ -76,6 +76,7 @@ class Postgres(Target):
 
 class Influx(Target):
     kind, once = "influxdb", True
+    scheme = "https"
 
     def command(self):
         (self.folder / "influxdb.conf").write_text(f"""
@@ -93,7 +94,7 @@ class Influx(Target):
             auth-enabled = true
             log-enabled = false
             max-body-size = {MAX_BYTES}
-            https-enabled = true
+            https-enabled = {json.dumps(self.scheme == "https")}
             https-certificate = "{self.certificate}"
             https-private-key = "{self.key}"
         """)
@@ -103,7 +104,7 @@ class Influx(Target):
         parameters = urllib.parse.urlencode({"q": text, "db": "iot", "u": USER, "p": PASSWORD})
         trust = ssl.create_default_context(cafile=self.ca)
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=trust))
-        with opener.open(f"https://{self.host}:{self.port}/query?{parameters}", b"") as answer:
+        with opener.open(f"{self.scheme}://{self.host}:{self.port}/query?{parameters}", b"") as answer:
             return json.load(answer)["results"][0]
 
     def prepare(self):
@@ -111,7 +112,7 @@ class Influx(Target):
         self.query("CREATE DATABASE iot")
 
     def url(self, database="iot"):
-        return f"https://{self.host}:{self.port}/write?db={database}"
+        return f"{self.scheme}://{self.host}:{self.port}/write?db={database}"
 
     def endpoint(self):
         return {"url": self.url(), "username": USER, "password": PASSWORD} | self.trust()

@@ -2,8 +2,8 @@
 
     kafka_mock.py HOST kafka|kafkas [BYTES]
 
-The ports add TLS, have the mock refuse a produce request of more than BYTES as too large, and mend one answer: the mock
-refuses a later version of ApiVersions in a form that only librdkafka reads, not in that of KIP-511.
+The ports add TLS, have the mock refuse a produce request of more than BYTES as too large, or one with
+`"invalid":true` as invalid, and mend one answer: the mock refuses a later version of ApiVersions in a form that only librdkafka reads, not in that of KIP-511.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from pathlib import Path
 import confluent_kafka
 
 PRODUCE, API_VERSIONS, NEWEST_VERSION = 0, 18, 2
-UNKNOWN_TOPIC, TOO_LARGE, UNSUPPORTED_VERSION = 3, 10, 35
+UNKNOWN_TOPIC, TOO_LARGE, UNSUPPORTED_VERSION, INVALID_RECORD = 3, 10, 35, 87
 PRODUCER = 0
 
 
@@ -78,6 +78,8 @@ async def main(host: str, scheme: str, limit: str = "inf") -> None:
     def judge(number: int, request: bytes) -> None:
         if len(request) > float(limit):
             rdkafka.rd_kafka_mock_broker_push_request_error_rtts(cluster, number, PRODUCE, c_size_t(1), TOO_LARGE, 0)
+        elif b'"invalid":true' in request:
+            rdkafka.rd_kafka_mock_broker_push_request_error_rtts(cluster, number, PRODUCE, c_size_t(1), INVALID_RECORD, 0)
 
     ports = [await open_port(host, scheme, broker, partial(judge, number)) for number, broker in enumerate(brokers, 1)]
     for number, port in enumerate(ports, 1):

@@ -5,6 +5,7 @@ import ssl
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 from server import MAX_BYTES, PASSWORD, WRONG, Target, arrival, fault
 
@@ -33,6 +34,10 @@ class Webhook(Target):
             fault({"url": f"https://{self.host}:{self.free_port()}/"}, "Transient", "Connection refused"),
             fault({"caCertificate": None}, "Transient", "UnknownIssuer"),
         ]
+
+    def relax(self):
+        """From now on it takes the bodies that it has refused as invalid."""
+        (self.folder / "lenient").touch()
 
     def read(self):
         lines = (self.folder / "events").read_text().split("\n")[:-1] if (self.folder / "events").exists() else []
@@ -75,7 +80,12 @@ class Handler(BaseHTTPRequestHandler):
         lines = [json.dumps(event) for event in (json.loads(body) if is_batch else [json.loads(body)])]
         if max(map(len, lines)) > MAX_BYTES:
             return 413, "too large"
+        if any('"crash": true' in line for line in lines):
+            return 500, "cannot handle it"
+        if any('"invalid": true' in line for line in lines) and not Path("lenient").exists():
+            return 422, "invalid reading"
         for line in lines:
+            assert json.loads(line)["data"]["systemProperties"]["iothub-connection-device-id"]
             assert from_json(line)["type"] == "Microsoft.Devices.DeviceTelemetry"
         # The tab ends a whole line; a killed server may leave half of one.
         with APPENDING, open("events", "a") as events:

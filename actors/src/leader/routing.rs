@@ -8,10 +8,15 @@
 //!
 //! Nothing here stands in the way of an acknowledgement. After a leader's death up to a second is sent again.
 
+mod backoff;
 mod files;
+mod forward;
 mod lane;
 mod pages;
+mod peers;
+mod run;
 mod table;
+mod window;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

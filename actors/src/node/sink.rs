@@ -1,9 +1,11 @@
 //! The joint between a leader's lanes and the systems that routes lead to.
 
 use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::BoxFuture;
-use roost_model::routing::{Endpoint, EndpointKind, Failure, RoutedMessage};
+use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage};
 use roost_model::{HubName, PartitionId, Timestamp};
 
 /// Opens sinks: real ones in a node, simulated ones in the simulation.
@@ -16,6 +18,47 @@ pub trait Connector: Debug + Send + Sync {
 
     /// Opens a connection, or begins a file.
     fn connect<'a>(&'a self, to: &'a Destination) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>>;
+
+    /// As [`Connector::connect`], for a hub other than the first.
+    fn connect_confined<'a>(
+        &'a self,
+        to: &'a Destination,
+        _confinement: &'a Confinement,
+    ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
+        self.connect(to)
+    }
+}
+
+/// Keeps a hub whose owner need not be the operator away from the nodes and from other hubs' folders.
+#[derive(Debug, Clone, Default)]
+pub struct Confinement {
+    /// Where nodes listen, each as `host:port`.
+    pub nodes: Vec<String>,
+    /// See [`HubRouting::identity`](roost_model::routing::HubRouting::identity).
+    pub identity: Option<Timestamp>,
+    /// False for an endpoint that is older than these rules, which goes on with a warning.
+    pub is_enforced: bool,
+    /// Shared by all connections of a lane.
+    pub has_warned: Arc<AtomicBool>,
+}
+
+impl Confinement {
+    /// Notes that the endpoint breaks a rule.
+    ///
+    /// # Errors
+    /// The rules are enforced for it.
+    pub fn violate(&self, reason: &str) -> Result<(), Failure> {
+        if self.is_enforced {
+            return Err(Failure::new(FailureKind::Unauthorized, reason));
+        }
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                reason,
+                "the endpoint goes on, but a new one like it would be refused"
+            );
+        }
+        Ok(())
+    }
 }
 
 /// Where one lane sends.
@@ -29,12 +72,13 @@ pub struct Destination {
     pub file_name: String,
 }
 
-/// One connection to an endpoint, or one file. It is dropped after a failure.
+/// One connection to an endpoint, or one file. It is dropped after a failure other than throttling.
 pub trait Sink: Send {
     /// Sends the first of `messages`, as many as suit the protocol, and gives a verdict for each of these.
     ///
     /// No message may reach the endpoint before an earlier one of its device has, or is refused for good. The answer
-    /// may be empty if the next call tries fewer. After a failure the same messages come again.
+    /// may be empty if the next call tries fewer. A message comes again until its verdict settles it; an error is the
+    /// failure of all.
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
@@ -46,9 +90,14 @@ pub trait Sink: Send {
         0
     }
 
-    /// Makes the file visible, whole, in the place of any other of its name.
+    /// Makes the file visible, whole, unless one of its name has all of its content. It never replaces a file.
     fn finish(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// After [`Sink::finish`] has failed because the name is taken: the name under which to write the file again.
+    fn other_name(&self) -> Option<&str> {
+        None
     }
 }
 
@@ -57,6 +106,12 @@ pub trait Sink: Send {
 pub enum Verdict {
     /// The endpoint has it.
     Accepted,
-    /// The endpoint can never take it, for this reason.
+    /// The endpoint has refused it, for this reason. It is dead-lettered once the endpoint is known to take others.
     Refused(String),
+    /// It can never pass, however well the endpoint works, and is dead-lettered at once.
+    Unfit(String),
+    /// It did not get through, and may later.
+    Failed(Failure),
+    /// It was not tried.
+    Unsent,
 }

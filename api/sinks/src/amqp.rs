@@ -1,39 +1,44 @@
 //! AMQP 1.0: RabbitMQ 4, Artemis, and Azure's Service Bus and Event Hubs, which take a policy's key by SASL PLAIN.
 
+mod frames;
+mod message;
+
 use fe2o3_amqp::Sender;
 use fe2o3_amqp::connection::{Connection, ConnectionHandle, OpenError};
 use fe2o3_amqp::link::SendError;
 use fe2o3_amqp::sasl_profile::SaslProfile;
 use fe2o3_amqp::session::{Session, SessionHandle};
 use fe2o3_amqp::types::definitions::{AmqpError, ErrorCondition, LinkError};
-use fe2o3_amqp::types::messaging::{
-    ApplicationProperties, Data, Header, Message, MessageAnnotations, Outcome, Properties,
-};
+use fe2o3_amqp::types::messaging::{Outcome, Target};
+use fe2o3_amqp::types::primitives::Symbol;
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{
-    ConnectionParts, Endpoint, Failure, FailureKind, RoutedMessage, Secret,
+    ConnectionParts, Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage, Secret,
 };
-use roost_model::{HubName, SystemProperty, Timestamp};
+use roost_model::{HubName, Timestamp};
 use url::Url;
 
-use crate::batching::of_distinct_senders;
-use crate::dial::{Dialer, Server, first_url};
-use crate::failure::{describe, misconfigured};
-use crate::forms::{global_id, headers};
-use crate::tls;
+use crate::batching::{first_of_each_sender, spread};
+use crate::dial::{Dialer, Server};
+use crate::failure::{Deadline, describe};
+use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
+use crate::metered::Meter;
+use crate::tls::{self, Tls};
+use frames::{CheckedFrames, Fault};
 
 const WINDOW: usize = 100;
 
 /// Where a link goes, from a URL or a connection string.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Target<'e> {
+pub(crate) struct Settings {
     pub(crate) server: Server,
-    pub(crate) is_secure: bool,
+    pub(crate) tls: Option<Tls>,
     /// The path of the URL, which RabbitMQ reads from the host name of `open`.
-    pub(crate) virtual_host: Option<String>,
-    pub(crate) address: &'e str,
-    pub(crate) login: Option<(&'e str, Secret)>,
+    virtual_host: Option<String>,
+    pub(crate) address: String,
+    /// By it Artemis chooses between a queue and a topic for an address that it creates.
+    capability: Option<String>,
+    pub(crate) login: Option<(String, Secret)>,
 }
 
 /// Dropping the handles closes link, session and connection.
@@ -41,15 +46,14 @@ struct Link {
     sender: Sender,
     _session: SessionHandle<()>,
     _connection: ConnectionHandle<()>,
+    meter: Meter,
+    fault: Fault,
     hub: HubName,
+    kind: EndpointKind,
 }
 
-pub(crate) fn check(endpoint: &Endpoint) -> Result<(), String> {
-    Target::of(endpoint).map(drop)
-}
-
-impl<'e> Target<'e> {
-    pub(crate) fn of(endpoint: &'e Endpoint) -> Result<Self, String> {
+impl Settings {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
         let server = |url: &Url, is_secure| Server::of(url, if is_secure { 5671 } else { 5672 });
         if let Some(address) = &endpoint.address {
             let url = first_url(endpoint)?;
@@ -58,109 +62,110 @@ impl<'e> Target<'e> {
                 .decode_utf8_lossy();
             return Ok(Self {
                 server: server(&url, url.scheme() == "amqps"),
-                is_secure: url.scheme() == "amqps",
-                virtual_host: (!path.is_empty()).then(|| format!("vhost:{path}")),
-                address,
-                login: endpoint.username.as_deref().map(|name| (name, password)),
+                tls: Tls::parse_if(url.scheme() == "amqps", endpoint)?,
+                virtual_host: (!path.is_empty()).then(|| path.into_owned()),
+                address: address.clone(),
+                capability: parameter(&url, "capability").filter(|name| name.is_ascii()),
+                login: endpoint.username.clone().map(|name| (name, password)),
             });
         }
         let parts = ConnectionParts::of(endpoint);
-        let url = Url::parse(parts.require("Endpoint")?)
-            .ok()
-            .filter(Url::has_host);
+        let part = |name| {
+            parts
+                .get(name)
+                .ok_or(InvalidSetting::Needs("connectionString", name))
+        };
+        let url = Url::parse(part("Endpoint")?).ok().filter(Url::has_host);
+        let url = url.ok_or_else(|| {
+            invalid(
+                "connectionString",
+                "expected an Endpoint such as sb://host/",
+            )
+        })?;
         let is_secure = !parts
             .get("UseDevelopmentEmulator")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        let address = endpoint
+            .entity_path
+            .as_deref()
+            .map_or_else(|| part("EntityPath"), Ok)?;
         Ok(Self {
-            server: server(
-                &url.ok_or("connectionString has no Endpoint such as sb://host/")?,
-                is_secure,
-            ),
-            is_secure,
+            server: server(&url, is_secure),
+            tls: Tls::parse_if(is_secure, endpoint)?,
             virtual_host: None,
-            address: endpoint
-                .entity_path
-                .as_deref()
-                .map_or_else(|| parts.require("EntityPath"), Ok)?,
+            address: address.to_owned(),
+            capability: None,
             login: Some((
-                parts.require("SharedAccessKeyName")?,
-                Secret::new(parts.require("SharedAccessKey")?),
+                part("SharedAccessKeyName")?.to_owned(),
+                Secret::new(part("SharedAccessKey")?),
             )),
         })
     }
-}
 
-pub(crate) async fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
-    let target = Target::of(&to.endpoint).map_err(misconfigured)?;
-    let stream = tls::open(dialer, &target.server, target.is_secure, &to.endpoint).await?;
-    let profile = match &target.login {
-        Some((name, password)) => SaslProfile::Plain {
-            username: (*name).to_owned(),
-            password: password.expose().to_owned(),
-        },
-        None => SaslProfile::Anonymous,
-    };
-    let name = format!("roost-{}-{}-{}", to.hub, to.endpoint.name, to.partition);
-    let builder = Connection::builder()
-        .container_id(&name)
-        .hostname(
-            target
-                .virtual_host
-                .as_deref()
-                .unwrap_or(&target.server.host),
+    pub(crate) async fn connect(
+        self,
+        to: &Destination,
+        dialer: &Dialer,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        let (meter, fault) = (Meter::default(), Fault::default());
+        let stream = meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?);
+        let profile = match &self.login {
+            Some((name, password)) => SaslProfile::Plain {
+                username: name.clone(),
+                password: password.expose().to_owned(),
+            },
+            None => SaslProfile::Anonymous,
+        };
+        let name = format!("roost-{}-{}-{}", to.hub, to.endpoint.name, to.partition);
+        let host = (self.virtual_host.as_ref())
+            .map_or(self.server.host.clone(), |name| format!("vhost:{name}"));
+        let builder = Connection::builder()
+            .container_id(&name)
+            .hostname(host.as_str())
+            .sasl_profile(profile);
+        let opened =
+            Box::pin(builder.open_with_stream(CheckedFrames::new(stream, fault.clone()))).await;
+        let mut connection = opened.map_err(|error| fault.or(self.open_failure(&error)))?;
+        let session = Box::pin(Session::begin(&mut connection)).await;
+        let mut session = session.map_err(|error| fault.or(failure(describe(&error))))?;
+        let mut target = Target::builder().address(self.address.as_str()).build();
+        target.capabilities = self.capability.map(|name| vec![Symbol::from(name)].into());
+        let sender = Box::pin(
+            Sender::builder()
+                .name(name)
+                .target(target)
+                .attach(&mut session),
         )
-        .sasl_profile(profile);
-    let mut connection = Box::pin(builder.open_with_stream(stream))
-        .await
-        .map_err(|error| match error {
-            OpenError::SaslError { code, .. } => Failure::new(
+        .await;
+        let unattached =
+            |error| fault.or(failure(format!("{}: {}", self.address, describe(&error))));
+        Ok(Box::new(Link {
+            sender: sender.map_err(unattached)?,
+            _session: session,
+            _connection: connection,
+            meter,
+            fault,
+            hub: to.hub.clone(),
+            kind: to.kind,
+        }))
+    }
+
+    fn open_failure(&self, error: &OpenError) -> Failure {
+        match (error, &self.virtual_host) {
+            (OpenError::SaslError { code, .. }, _) => Failure::new(
                 FailureKind::Unauthorized,
                 format!("the server refuses name and password (SASL {code:?})"),
             ),
-            error => failure(describe(&error)),
-        })?;
-    let mut session = Box::pin(Session::begin(&mut connection))
-        .await
-        .map_err(|error| failure(describe(&error)))?;
-    let sender = Box::pin(Sender::attach(&mut session, name, target.address)).await;
-    Ok(Box::new(Link {
-        sender: sender
-            .map_err(|error| failure(format!("{}: {}", target.address, describe(&error))))?,
-        _session: session,
-        _connection: connection,
-        hub: to.hub.clone(),
-    }))
-}
-
-impl Link {
-    fn message(&self, message: &RoutedMessage) -> Message<Data> {
-        let system = |name| message.event.system_property(name);
-        let id = system(SystemProperty::MessageId)
-            .map_or_else(|| global_id(&self.hub, message), str::to_owned);
-        // These two are symbols, which hold ASCII only.
-        let symbol = |name| system(name).filter(|text| text.is_ascii()).map(Into::into);
-        let properties = Properties {
-            message_id: Some(id.into()),
-            correlation_id: system(SystemProperty::CorrelationId).map(|id| id.to_owned().into()),
-            content_type: symbol(SystemProperty::ContentType),
-            content_encoding: symbol(SystemProperty::ContentEncoding),
-            ..Properties::default()
-        };
-        let application = headers(&self.hub, message).into_iter();
-        let application = application
-            .fold(ApplicationProperties::builder(), |all, (name, value)| {
-                all.insert(name, value.into_owned())
-            });
-        // Event Hubs and Service Bus keep the order within a partition key.
-        let annotations = MessageAnnotations::builder()
-            .insert("x-opt-partition-key", message.sender.device.as_str());
-        Message::builder()
-            .header(Header::builder().durable(true).build())
-            .message_annotations(annotations.build())
-            .properties(properties)
-            .application_properties(application.build())
-            .data(message.event.body.to_vec())
-            .build()
+            // RabbitMQ closes the connection without a reason.
+            (error, Some(name)) => Failure::new(
+                FailureKind::NotFound,
+                format!(
+                    "the virtual host {name} does not open; it may not exist, or not for this user: {}",
+                    describe(error)
+                ),
+            ),
+            (error, None) => failure(describe(error)),
+        }
     }
 }
 
@@ -171,43 +176,69 @@ impl Sink for Link {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
+            self.meter.reset();
+            let (places, deadline) = (first_of_each_sender(messages, WINDOW), Deadline::start());
             let mut pending = Vec::new();
-            for message in of_distinct_senders(messages, WINDOW) {
-                let message = self.message(message);
-                pending.push(self.sender.send_batchable(message).await);
+            for place in &places {
+                let sent = match message::of(&self.hub, self.kind, &messages[*place]) {
+                    // It waits for the server's credit.
+                    Ok(message) => match deadline
+                        .limit(async { Ok(self.sender.send_batchable(message).await) })
+                        .await
+                    {
+                        Ok(sent) => sent.map_err(|error| verdict(Err(error))),
+                        Err(silence) => Err(Verdict::Failed(silence)),
+                    },
+                    Err(too_large) => Err(Verdict::Unfit(too_large.to_string())),
+                };
+                let has_failed = matches!(sent, Err(Verdict::Failed(_)));
+                pending.push(sent);
+                if has_failed {
+                    break;
+                }
             }
             let mut verdicts = Vec::new();
             for sent in pending {
-                verdicts.push(verdict(async { sent?.await }.await)?);
+                let settled = async {
+                    Ok(match sent {
+                        Ok(delivery) => verdict(delivery.await),
+                        Err(verdict) => verdict,
+                    })
+                };
+                verdicts.push(match deadline.limit(settled).await {
+                    Ok(Verdict::Failed(failure)) | Err(failure) => {
+                        Verdict::Failed(self.fault.or(failure))
+                    }
+                    Ok(verdict) => verdict,
+                });
             }
-            Ok(verdicts)
+            Ok(spread(&places, verdicts))
         })
     }
 }
 
 /// Servers also reject messages while they are busy or a queue is full, so the condition decides.
-fn verdict(outcome: Result<Outcome, SendError>) -> Result<Verdict, Failure> {
+fn verdict(outcome: Result<Outcome, SendError>) -> Verdict {
     match outcome {
-        Ok(Outcome::Accepted(_)) => Ok(Verdict::Accepted),
-        Ok(Outcome::Rejected(rejected)) => {
-            let Some(error) = rejected.error else {
-                return Err(failure(
-                    "the server rejects messages without a reason; its queue may be full".into(),
-                ));
-            };
-            match error.condition {
+        Ok(Outcome::Accepted(_)) => Verdict::Accepted,
+        Ok(Outcome::Rejected(rejected)) => match rejected.error {
+            None => Verdict::Failed(Failure::new(
+                FailureKind::Throttled,
+                "the server rejects messages without a reason; its queue may be full",
+            )),
+            Some(error) => match error.condition {
                 ErrorCondition::LinkError(LinkError::MessageSizeExceeded)
                 | ErrorCondition::AmqpError(AmqpError::DecodeError | AmqpError::InvalidField) => {
-                    Ok(Verdict::Refused(error.to_string()))
+                    Verdict::Refused(error.to_string())
                 }
-                _ => Err(failure(error.to_string())),
-            }
-        }
-        Ok(_) => Err(failure(
+                _ => Verdict::Failed(failure(error.to_string())),
+            },
+        },
+        Ok(_) => Verdict::Failed(failure(
             "the server releases messages; no queue may be bound to the address".into(),
         )),
-        Err(error @ SendError::MessageSizeExceeded(_)) => Ok(Verdict::Refused(describe(&error))),
-        Err(error) => Err(failure(describe(&error))),
+        Err(error @ SendError::MessageSizeExceeded(_)) => Verdict::Unfit(describe(&error)),
+        Err(error) => Verdict::Failed(failure(describe(&error))),
     }
 }
 

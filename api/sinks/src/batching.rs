@@ -5,6 +5,9 @@ use std::collections::HashSet;
 use roost_actors::sink::Verdict;
 use roost_model::routing::RoutedMessage;
 
+/// The search for a further sender ends after so many messages of known ones.
+const MAX_LOOKAHEAD: usize = 64;
+
 /// For endpoints that take or refuse a batch as a whole: it is halved until the message at fault is alone.
 #[derive(Debug)]
 pub(crate) struct Halving {
@@ -29,20 +32,42 @@ impl Halving {
                 self.limit = count / 2;
                 return Vec::new();
             }
-            Verdict::Refused(_) => {}
+            _ => {}
         }
         vec![verdict; count]
     }
 }
 
-/// The first messages up to one whose sender has come before. They may overtake each other, or fail one by one,
-/// without harm to the order of any device.
-pub(crate) fn of_distinct_senders(messages: &[RoutedMessage], most: usize) -> &[RoutedMessage] {
-    let mut seen = HashSet::new();
-    let first = messages.iter().take(most);
-    &messages[..first
-        .take_while(|message| seen.insert(&message.sender))
-        .count()]
+/// The places of each sender's first message. These may overtake each other, or fail one by one, without harm to the
+/// order of any device.
+pub(crate) fn first_of_each_sender(messages: &[RoutedMessage], most: usize) -> Vec<usize> {
+    let (mut seen, mut places) = (HashSet::new(), Vec::new());
+    for (place, message) in messages.iter().enumerate() {
+        if places.len() == most
+            || places
+                .last()
+                .is_some_and(|last| place > last + MAX_LOOKAHEAD)
+        {
+            break;
+        }
+        if seen.insert(&message.sender) {
+            places.push(place);
+        }
+    }
+    places
+}
+
+/// Puts each verdict at its place, with [`Verdict::Unsent`] between.
+pub(crate) fn spread(
+    places: &[usize],
+    verdicts: impl IntoIterator<Item = Verdict>,
+) -> Vec<Verdict> {
+    let mut all = Vec::new();
+    for (place, verdict) in places.iter().zip(verdicts) {
+        all.resize(*place, Verdict::Unsent);
+        all.push(verdict);
+    }
+    all
 }
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ const METADATA_NETWORKS: [&str; 3] = ["169.254.0.0/16", "fe80::/10", "fd00:ec2::
 pub struct RoutingConfig {
     /// Where `folder://` endpoints write, each hub below its name. Without it they are refused.
     pub folder: Option<PathBuf>,
-    /// No endpoint is dialled in these.
+    /// No endpoint is dialled in these. While it has its default, hubs other than the first are also denied the
+    /// loopback and the nodes' addresses.
     pub denied_networks: Vec<Network>,
 }
 
@@ -27,5 +28,12 @@ impl Default for RoutingConfig {
                 .flat_map(|text| text.parse())
                 .collect(),
         }
+    }
+}
+
+impl RoutingConfig {
+    /// Whether the operator has left it to the node which networks are denied.
+    pub(crate) fn denies_by_default(&self) -> bool {
+        self.denied_networks == Self::default().denied_networks
     }
 }

@@ -1,16 +1,22 @@
 //! Resolves and dials endpoints, except in the networks that the node denies.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
+use futures::future::join_all;
+use roost_actors::sink::Confinement;
 use roost_edge::Network;
-use roost_model::routing::{Endpoint, Failure, FailureKind};
+use roost_model::routing::{Failure, FailureKind};
 use tokio::net::{TcpStream, lookup_host};
 use url::Url;
+
+use crate::config::RoutingConfig;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
     denied: Arc<[Network]>,
+    /// For a hub that is kept away from the nodes, with their addresses.
+    confined: Option<Arc<(Confinement, Vec<IpAddr>)>>,
 }
 
 /// A host without brackets, and a port.
@@ -18,15 +24,6 @@ pub(crate) struct Dialer {
 pub(crate) struct Server {
     pub(crate) host: String,
     pub(crate) port: u16,
-}
-
-/// The first address of an endpoint.
-pub(crate) fn first_url(endpoint: &Endpoint) -> Result<Url, String> {
-    endpoint
-        .urls()?
-        .into_iter()
-        .next()
-        .ok_or_else(|| "url is missing".to_owned())
 }
 
 impl Server {
@@ -52,23 +49,53 @@ impl std::fmt::Display for Server {
 }
 
 impl Dialer {
-    pub(crate) fn new(denied: &[Network]) -> Self {
+    pub(crate) async fn new(config: &RoutingConfig, confinement: Option<&Confinement>) -> Self {
+        let mut confined = None;
+        if let Some(confinement) = confinement.filter(|_| config.denies_by_default()) {
+            let found = join_all(
+                confinement
+                    .nodes
+                    .iter()
+                    .map(|node| lookup_host(node.clone())),
+            )
+            .await;
+            let nodes = found
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|node| node.ip().to_canonical());
+            confined = Some(Arc::new((confinement.clone(), nodes.collect())));
+        }
         Self {
-            denied: denied.into(),
+            denied: config.denied_networks.as_slice().into(),
+            confined,
         }
     }
 
     pub(crate) fn permit(&self, address: IpAddr) -> Result<(), Failure> {
-        match self
-            .denied
-            .iter()
-            .find(|network| network.contains(address.to_canonical()))
+        // Linux connects the unspecified address to the loopback.
+        let reached = match address.to_canonical() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+            other => other,
+        };
+        let mut denied = self.denied.iter();
+        if let Some(network) =
+            denied.find(|network| network.contains(address) || network.contains(reached))
         {
-            Some(network) => Err(Failure::new(
+            return Err(Failure::new(
                 FailureKind::Unauthorized,
                 format!("{address} is in {network}, which the node's routing.denied_networks has"),
-            )),
-            None => Ok(()),
+            ));
+        }
+        match self.confined.as_deref() {
+            Some((confinement, nodes)) if nodes.contains(&reached) || is_local(reached) => {
+                confinement.violate(&format!(
+                    "{address} is an address of a node, which only the first hub may reach \
+                 unless the operator changes routing.denied_networks"
+                ))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -114,4 +141,18 @@ impl Dialer {
             )
         })
     }
+}
+
+/// Whether this machine has the address: the kernel then chooses it as the source, too. No packet is sent.
+fn is_local(address: IpAddr) -> bool {
+    let any: IpAddr = match address {
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let source = || {
+        let socket = UdpSocket::bind((any, 0))?;
+        socket.connect((address, 1))?;
+        socket.local_addr()
+    };
+    address.is_loopback() || source().is_ok_and(|source| source.ip() == address)
 }

@@ -1,79 +1,126 @@
 //! One file in an object store or a folder, streamed in parts and visible only when it is whole.
+//!
+//! No file is ever replaced. If the name is taken, the file that has it either begins with all of these bytes, and
+//! nothing is left to do, or this one is written again under a name with the digest of its content.
 
 mod avro;
+mod client;
+mod content;
+mod folder;
+mod object;
 mod store;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
-use object_store::buffered::BufWriter;
-use object_store::path::Path;
-use roost_actors::sink::{Destination, Sink, Verdict};
+use roost_actors::sink::{Confinement, Destination, Sink, Verdict};
 use roost_model::Timestamp;
 use roost_model::routing::{Encoding, Endpoint, Failure, FailureKind, FileSettings, RoutedMessage};
-use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 
-use crate::RoutingConfig;
+use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::{describe, misconfigured, transient};
-use crate::forms::{JsonRecord, write_json};
-use avro::Container;
-use store::Location;
+use crate::failure::transient;
+use crate::invalid::InvalidSetting;
+use content::{Content, Encoder};
+use folder::StagedFile;
+use object::Upload;
+use store::{Location, Store};
 
-/// A smaller file is one request. S3 wants at least 5 MiB in a part.
-const PART_BYTES: usize = 8 << 20;
+pub(crate) struct Settings {
+    location: Location,
+    encoding: Encoding,
+}
 
 struct File {
-    writer: BufWriter,
-    /// None for JSON lines.
-    avro: Option<Container>,
-    bytes: u64,
+    name: String,
+    /// Away while it works on another thread.
+    encoder: Option<Encoder>,
+    writer: Writer,
+    other_name: Option<String>,
 }
 
-pub(crate) fn check(endpoint: &Endpoint, config: &RoutingConfig) -> Result<(), String> {
-    Location::of(endpoint, config).map(drop)
+enum Writer {
+    Folder(StagedFile),
+    Object(Upload),
 }
 
-pub(crate) async fn create(
-    to: &Destination,
-    dialer: &Dialer,
-    config: &RoutingConfig,
-) -> Result<Box<dyn Sink>, Failure> {
-    let location = Location::of(&to.endpoint, config).map_err(misconfigured)?;
-    let path = Path::parse(location.prefix(&to.hub) + &to.file_name).map_err(transient)?;
-    let store = location.open(&to.endpoint, dialer).await?;
-    let avro = match FileSettings::of(&to.endpoint).encoding {
-        Encoding::Json => None,
-        encoding => Some(Container::new(
-            &to.file_name,
-            encoding == Encoding::AvroDeflate,
-        )),
-    };
-    let mut file = File {
-        writer: BufWriter::with_capacity(store, path, PART_BYTES).with_max_concurrency(1),
-        avro,
-        bytes: 0,
-    };
-    file.append(avro.map(|avro| avro.header()).unwrap_or_default())
-        .await?;
-    Ok(Box::new(file))
-}
+impl Settings {
+    pub(crate) fn parse(
+        endpoint: &Endpoint,
+        config: &RoutingConfig,
+    ) -> Result<Self, InvalidSetting> {
+        Ok(Self {
+            location: Location::parse(endpoint, config)?,
+            encoding: FileSettings::of(endpoint).encoding,
+        })
+    }
 
-pub(crate) fn json_lines(messages: &[RoutedMessage]) -> Vec<u8> {
-    messages.iter().fold(Vec::new(), |mut lines, message| {
-        write_json(&mut lines, &JsonRecord::of(message));
-        lines.push(b'\n');
-        lines
-    })
+    pub(crate) async fn create(
+        self,
+        to: &Destination,
+        dialer: &Dialer,
+        confinement: Option<&Confinement>,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        let path = self.location.prefix + &to.file_name;
+        let writer = match self.location.store {
+            Store::Folder(root) => Writer::Folder(
+                StagedFile::create(root, to.hub.to_string(), path, confinement.cloned()).await?,
+            ),
+            Store::Remote(remote) => Writer::Object(Upload::new(remote.open(dialer)?, &path)?),
+        };
+        Ok(Box::new(File {
+            name: to.file_name.clone(),
+            encoder: Some(Encoder::new(
+                self.encoding,
+                &content::name_with(&to.file_name, None),
+            )),
+            writer,
+            other_name: None,
+        }))
+    }
 }
 
 impl File {
-    async fn append(&mut self, bytes: Vec<u8>) -> Result<(), Failure> {
-        self.bytes += bytes.len() as u64;
-        self.writer
-            .put(Bytes::from(bytes))
-            .await
-            .map_err(|error| failure(&error))
+    /// Encodes on a blocking thread, and writes the result.
+    async fn write(
+        &mut self,
+        encode: impl FnOnce(&mut Encoder) -> Vec<u8> + Send + 'static,
+    ) -> Result<Content, Failure> {
+        let broken = || Failure::new(FailureKind::InternalError, "the file has failed before");
+        let mut encoder = self.encoder.take().ok_or_else(broken)?;
+        let encoded = spawn_blocking(move || (encode(&mut encoder), encoder)).await;
+        let (bytes, encoder) = encoded.map_err(transient)?;
+        match &mut self.writer {
+            Writer::Folder(file) => file.write(bytes).await?,
+            Writer::Object(upload) => upload.write(&bytes).await?,
+        }
+        Ok(self.encoder.insert(encoder).content())
+    }
+
+    async fn publish(&mut self) -> Result<(), Failure> {
+        let content = self.write(Encoder::flush).await?;
+        let other_name = content::name_with(&self.name, Some(&content));
+        // A name with this digest tells the content, also to credentials that cannot read.
+        let is_named_by_content = other_name == self.name;
+        let is_stored = match &mut self.writer {
+            Writer::Folder(file) => {
+                file.publish().await? || file.existing_begins_with(content).await?
+            }
+            Writer::Object(upload) => {
+                upload.publish().await?
+                    || upload
+                        .existing_begins_with(&content)
+                        .await?
+                        .unwrap_or(is_named_by_content)
+            }
+        };
+        if is_stored {
+            return Ok(());
+        }
+        self.other_name = (!is_named_by_content).then_some(other_name);
+        Err(Failure::new(
+            FailureKind::Transient,
+            format!("another file has the name {}", self.name),
+        ))
     }
 }
 
@@ -84,43 +131,21 @@ impl Sink for File {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            let (avro, page) = (self.avro, messages.to_vec());
-            let encoded = spawn_blocking(move || {
-                avro.map_or_else(|| json_lines(&page), |avro| avro.block(&page))
-            });
-            self.append(encoded.await.map_err(transient)?).await?;
+            let page = messages.to_vec();
+            self.write(move |encoder| encoder.encode(&page)).await?;
             Ok(vec![Verdict::Accepted; messages.len()])
         })
     }
 
     fn file_bytes(&self) -> u64 {
-        self.bytes
+        self.encoder.as_ref().map_or(0, Encoder::bytes)
     }
 
     fn finish(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(async {
-            let finished = self.writer.shutdown().await;
-            finished.map_err(|error| {
-                error
-                    .downcast()
-                    .map_or_else(transient, |error| failure(&error))
-            })
-        })
+        Box::pin(self.publish())
     }
-}
 
-/// S3, Azure and Google explain a refusal in XML, of which code and message are kept.
-fn failure(error: &object_store::Error) -> Failure {
-    let kind = match error {
-        object_store::Error::NotFound { .. } => FailureKind::NotFound,
-        object_store::Error::PermissionDenied { .. }
-        | object_store::Error::Unauthenticated { .. } => FailureKind::Unauthorized,
-        _ => FailureKind::Transient,
-    };
-    let text = describe(error);
-    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    match element("Code").zip(element("Message")) {
-        Some((code, message)) => Failure::new(kind, format!("{code}: {message}")),
-        None => Failure::new(kind, &text),
+    fn other_name(&self) -> Option<&str> {
+        self.other_name.as_deref()
     }
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use roost_model::routing::RoutedMessage;
+use roost_model::routing::{RoutedMessage, Subject as _};
 use roost_model::{HubName, SystemProperty};
 use serde::de::IgnoredAny;
 use serde::{Serialize, Serializer};
@@ -31,7 +31,7 @@ pub(crate) struct Properties<'m>(pub(crate) &'m RoutedMessage);
 
 pub(crate) struct SystemProperties<'m>(pub(crate) &'m RoutedMessage);
 
-/// JSON to the last digit if it is declared so, else base64.
+/// The body: verbatim if it is declared to be JSON and is, otherwise base64.
 pub(crate) struct Body<'m>(pub(crate) &'m RoutedMessage);
 
 impl<'m> JsonRecord<'m> {
@@ -60,7 +60,10 @@ impl Serialize for SystemProperties<'_> {
 
 impl Serialize for Body<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let text = self.0.declared_json();
+        let text = self
+            .0
+            .declared_json()
+            .filter(|text| !has_lone_surrogate(text));
         match text.as_deref().map(serde_json::from_str::<&RawValue>) {
             // Valid JSON has line breaks between its tokens only.
             Some(Ok(json)) if json.get().contains(['\n', '\r']) => {
@@ -83,6 +86,51 @@ pub(crate) fn json_text(message: &RoutedMessage) -> Option<Cow<'_, str>> {
     message
         .text()
         .filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+}
+
+/// The UTF-16 units that JSON text writes as `\uXXXX`, each with the place of its backslash.
+pub(crate) fn escaped_units(json: &str) -> impl Iterator<Item = (usize, u16)> {
+    let mut next = 0;
+    json.match_indices('\\').filter_map(move |(at, _)| {
+        if at < next {
+            return None;
+        }
+        next = at + 2;
+        let digits = json.get(at + 1..at + 6)?.strip_prefix('u')?;
+        Some((at, u16::from_str_radix(digits, 16).ok()?))
+    })
+}
+
+/// Whether JSON text has half of a surrogate pair, for which many readers refuse a whole file.
+pub(crate) fn has_lone_surrogate(json: &str) -> bool {
+    let mut units = escaped_units(json);
+    while let Some((at, unit)) = units.next() {
+        let is_sound = match unit {
+            0xD800..0xDC00 => {
+                matches!(units.next(), Some((next, 0xDC00..0xE000)) if next == at + 6)
+            }
+            0xDC00..0xE000 => false,
+            _ => true,
+        };
+        if !is_sound {
+            return true;
+        }
+    }
+    false
+}
+
+/// The system properties that the hub vouches for beside the sender's id, as Event Hubs and Event Grid name them.
+pub(crate) fn authentication(
+    message: &RoutedMessage,
+) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
+    let names = [
+        ("iothub-connection-auth-method", "connectionAuthMethod"),
+        (
+            "iothub-connection-auth-generation-id",
+            "connectionDeviceGenerationId",
+        ),
+    ];
+    (names.into_iter()).filter_map(|(name, own)| Some((name, message.system_property(own)?)))
 }
 
 /// `{hub}/{partition}-{sequence}`
@@ -127,71 +175,4 @@ pub(crate) fn headers<'m>(
 pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
     name.get(..prefix.len())
         .is_some_and(|begin| begin.eq_ignore_ascii_case(prefix))
-}
-
-/// A topic or subject with the placeholders `{deviceId}`, `{moduleId}` and `{source}`.
-#[derive(Debug)]
-pub(crate) struct Template {
-    text: String,
-    /// The signs that have a meaning in the protocol. In ids they are written as `%XX`.
-    special: &'static str,
-}
-
-impl Template {
-    const PLACEHOLDERS: [&str; 3] = ["{deviceId}", "{moduleId}", "{source}"];
-
-    /// `special` begins with the separator of levels.
-    pub(crate) fn parse(
-        member: &str,
-        text: Option<&str>,
-        special: &'static str,
-    ) -> Result<Self, String> {
-        let text = text.unwrap_or_default();
-        let fixed = Self::PLACEHOLDERS
-            .iter()
-            .fold(text.to_owned(), |rest, one| rest.replace(one, "x"));
-        let is_wrong =
-            |sign: char| sign.is_control() || "{}".contains(sign) || special[1..].contains(sign);
-        if fixed.is_empty() || fixed.len() > 1024 || fixed.contains(is_wrong) {
-            let known = Self::PLACEHOLDERS.join(", ");
-            return Err(format!(
-                "{member} has 1 to 1024 bytes, no wildcards, and no placeholders but {known}"
-            ));
-        }
-        Ok(Self {
-            text: text.to_owned(),
-            special,
-        })
-    }
-
-    /// The module of a device's own message is `-`.
-    pub(crate) fn fill(&self, message: &RoutedMessage) -> String {
-        let module = message
-            .sender
-            .module
-            .as_ref()
-            .map_or("-", |module| module.as_str());
-        let values = [
-            message.sender.device.as_str(),
-            module,
-            message.source.name(),
-        ];
-        let used = Self::PLACEHOLDERS
-            .iter()
-            .zip(values)
-            .filter(|(one, _)| self.text.contains(**one));
-        used.fold(self.text.clone(), |text, (one, value)| {
-            text.replace(one, &self.escape(value))
-        })
-    }
-
-    fn escape(&self, id: &str) -> String {
-        id.chars().fold(String::new(), |mut text, sign| {
-            match "%${".contains(sign) || self.special.contains(sign) {
-                true => text += &format!("%{:02X}", u32::from(sign)),
-                false => text.push(sign),
-            }
-            text
-        })
-    }
 }

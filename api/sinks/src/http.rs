@@ -1,31 +1,40 @@
 //! The HTTP client of webhooks, InfluxDB and object stores, and what its statuses mean.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::RETRY_AFTER;
-use reqwest::{Client, RequestBuilder, Response, redirect};
+use reqwest::header::{LOCATION, RETRY_AFTER};
+use reqwest::{Client, RequestBuilder, Response, StatusCode, redirect};
 use roost_actors::sink::Verdict;
+use roost_model::Timestamp;
 use roost_model::routing::{Endpoint, Failure, FailureKind, Secret};
 use url::{Host, Url};
 
 use crate::dial::{Dialer, Server};
-use crate::failure::{misconfigured, transient};
-use crate::tls;
+use crate::failure::{Deadline, transient};
+use crate::invalid::{InvalidSetting, invalid};
+use crate::tls::Tls;
 
 /// As much of an answer is read, for its reason.
-const ANSWER_BYTES: usize = 4096;
+const ANSWER_BYTES: usize = 1024;
+
+/// How a request signs in.
+pub(crate) enum Credentials {
+    None,
+    Token(Secret),
+    Basic(String, Option<Secret>),
+}
 
 /// A client for requests to `url`. It follows no redirect and uses no proxy: either would lead past the dialer.
-pub(crate) fn client(url: &Url, endpoint: &Endpoint, dialer: &Dialer) -> Result<Client, Failure> {
+pub(crate) fn client(url: &Url, tls: &Tls, dialer: &Dialer) -> Result<Client, Failure> {
     match url.host() {
         Some(Host::Ipv4(address)) => dialer.permit(address.into())?,
         Some(Host::Ipv6(address)) => dialer.permit(address.into())?,
         _ => {}
     }
     Client::builder()
-        .tls_backend_preconfigured(tls::client_config(endpoint).map_err(misconfigured)?)
+        .tls_backend_preconfigured(tls.config())
         .dns_resolver(Arc::new(dialer.clone()))
         .redirect(redirect::Policy::none())
         .no_proxy()
@@ -44,64 +53,105 @@ impl Resolve for Dialer {
     }
 }
 
-/// Refuses credentials that [`authorize`] could not send.
-pub(crate) fn check_credentials(endpoint: &Endpoint) -> Result<(), String> {
-    match &endpoint.token {
-        Some(_) if endpoint.username.is_some() => {
-            Err("give a token or a username, not both".into())
+impl Credentials {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
+        match (&endpoint.token, &endpoint.username) {
+            (Some(_), Some(_)) => Err(InvalidSetting::Exclusive("token and username")),
+            (Some(token), None) if token.expose().contains(char::is_control) => Err(invalid(
+                "token",
+                "must have no line break or other control character",
+            )),
+            (Some(token), None) => Ok(Self::Token(token.clone())),
+            (None, Some(name)) => Ok(Self::Basic(name.clone(), endpoint.password.clone())),
+            (None, None) => Ok(Self::None),
         }
-        Some(token) if token.expose().contains(char::is_control) => {
-            Err("token has a line break or another control character".into())
+    }
+
+    /// A token goes under `scheme`.
+    pub(crate) fn authorize(&self, request: RequestBuilder, scheme: &str) -> RequestBuilder {
+        match self {
+            Self::Token(token) => {
+                request.header("authorization", format!("{scheme} {}", token.expose()))
+            }
+            Self::Basic(name, password) => {
+                request.basic_auth(name, password.as_ref().map(Secret::expose))
+            }
+            Self::None => request,
         }
-        _ => Ok(()),
     }
 }
 
-/// Adds the endpoint's token under `scheme`, or its name and password.
-pub(crate) fn authorize(
+/// Sends a request. It is a delivery if its status `means_stored`, and refused if the status speaks of its content.
+pub(crate) async fn post(
     request: RequestBuilder,
-    endpoint: &Endpoint,
-    scheme: &str,
-) -> RequestBuilder {
-    match (&endpoint.token, &endpoint.username) {
-        (Some(token), _) => request.header("authorization", format!("{scheme} {}", token.expose())),
-        (None, Some(name)) => {
-            request.basic_auth(name, endpoint.password.as_ref().map(Secret::expose))
-        }
-        (None, None) => request,
-    }
-}
-
-/// Sends a request. Only the statuses that speak of its content refuse it for good.
-pub(crate) async fn post(request: RequestBuilder) -> Result<Verdict, Failure> {
-    let response = request
-        .send()
-        .await
-        .map_err(|error| transient(error.without_url()))?;
+    means_stored: fn(StatusCode) -> bool,
+    now: Timestamp,
+) -> Verdict {
+    let deadline = Deadline::start();
+    let sent = async {
+        request
+            .send()
+            .await
+            .map_err(|error| transient(error.without_url()))
+    };
+    let response = match deadline.limit(sent).await {
+        Ok(response) => response,
+        Err(failure) => return Verdict::Failed(failure),
+    };
     let status = response.status();
-    let header = response.headers().get(RETRY_AFTER);
-    let retry_after = header.and_then(|value| value.to_str().ok()?.trim().parse().ok());
+    let header = |name| {
+        response
+            .headers()
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+    };
+    let retry_after = header(RETRY_AFTER).and_then(|value| backoff_asked(value, now));
+    let note = match header(LOCATION) {
+        Some(location) if status.is_redirection() => {
+            format!(" to {location}, and redirects are not followed")
+        }
+        _ if status.is_success() => {
+            ", which is not the answer to a write; check the url".to_owned()
+        }
+        _ => String::new(),
+    };
     // Also of a success, so that the connection can be used again.
-    let answer = beginning_of(response).await;
-    if status.is_success() {
-        return Ok(Verdict::Accepted);
+    let answer = deadline
+        .limit(async { Ok(beginning_of(response).await) })
+        .await;
+    if means_stored(status) {
+        return Verdict::Accepted;
     }
-    let reason = match answer.trim() {
-        "" => format!("HTTP {status}"),
-        answer => format!("HTTP {status}: {answer}"),
+    let reason = match answer.as_deref().unwrap_or_default().trim() {
+        "" => format!("HTTP {status}{note}"),
+        answer => format!("HTTP {status}{note}: {answer}"),
     };
     let kind = match status.as_u16() {
-        400 | 413 | 422 => return Ok(Verdict::Refused(reason)),
+        400 | 413 | 422 => return Verdict::Refused(reason),
         401 | 403 => FailureKind::Unauthorized,
-        404 | 410 => FailureKind::NotFound,
+        200..400 | 404 | 410 => FailureKind::NotFound,
         408 | 504 => FailureKind::Timeout,
         429 | 503 => FailureKind::Throttled,
         _ => FailureKind::InternalError,
     };
-    Err(Failure {
-        retry_after: retry_after.map(Duration::from_secs),
+    Verdict::Failed(Failure {
+        retry_after,
         ..Failure::new(kind, reason)
     })
+}
+
+/// `Retry-After` has seconds or a date (RFC 9110, 10.2.3).
+fn backoff_asked(value: &str, now: Timestamp) -> Option<Duration> {
+    let until_date = || {
+        let date = httpdate::parse_http_date(value.trim()).ok()?;
+        Some(Timestamp::from_secs(date.duration_since(UNIX_EPOCH).ok()?.as_secs()).since(now))
+    };
+    value
+        .trim()
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+        .or_else(until_date)
 }
 
 /// Ends with `…` if there may be more, so that a secret is still found that the cut goes through.
@@ -122,6 +172,15 @@ async fn beginning_of(mut response: Response) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn retry_after_is_read_in_both_forms() {
+        let now = Timestamp::parse_iso("2026-05-01T10:00:00Z").unwrap();
+        for value in ["120", "Fri, 01 May 2026 10:02:00 GMT"] {
+            assert_eq!(backoff_asked(value, now), Some(Duration::from_secs(120)));
+        }
+        assert_eq!(backoff_asked("soon", now), None);
+    }
 
     #[tokio::test]
     async fn a_secret_is_masked_where_a_long_answer_is_cut() {

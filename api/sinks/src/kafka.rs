@@ -12,9 +12,10 @@ use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, Timestamp};
 
-use crate::dial::{Dialer, Server, first_url};
-use crate::failure::{describe, misconfigured};
+use crate::dial::{Dialer, Server};
+use crate::failure::{Deadline, describe};
 use crate::forms::headers;
+use crate::invalid::{InvalidSetting, first_url, invalid, urls};
 
 const DEFAULT_PORT: u16 = 9092;
 /// Together below the lane's own timeout, so that the client names the cause.
@@ -24,35 +25,40 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
 const BATCH_BYTES: u32 = 128 << 10;
 /// A page is queued at once, so there is little to wait for.
 const LINGER: Duration = Duration::from_millis(2);
+/// The client's own limit is 100 MiB. The largest answer is the metadata of a cluster.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+
+pub(crate) struct Settings {
+    servers: Vec<Server>,
+    security: AuthConfig,
+    topic: String,
+    batch_bytes: usize,
+}
 
 struct KafkaSink {
     producer: Producer,
     batch_bytes: usize,
-    /// How many of the next messages go one by one, because the topic has refused a batch as too large.
+    /// How many of the next messages go one by one, because the topic has refused a batch.
     alone: usize,
     hub: HubName,
     topic: String,
 }
 
-pub(crate) fn check(endpoint: &Endpoint) -> Result<(), String> {
-    let topic = endpoint.topic.as_deref().unwrap_or_default();
-    let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
-    if !(1..=249).contains(&topic.len()) || !topic.chars().all(is_allowed) {
-        return Err("topic has 1 to 249 letters, digits and signs of -._".into());
-    }
-    security(endpoint).map(drop)
-}
-
-fn security(endpoint: &Endpoint) -> Result<AuthConfig, String> {
+fn security(endpoint: &Endpoint) -> Result<AuthConfig, InvalidSetting> {
     let password = endpoint.password.as_ref().map_or("", Secret::expose);
     let mechanism = endpoint.mechanism.as_deref().map(str::to_ascii_uppercase);
     let auth = match (endpoint.username.as_deref(), mechanism.as_deref()) {
         (None, None) => AuthConfig::plaintext(),
-        (None, Some(_)) => return Err("a mechanism needs a username".into()),
+        (None, Some(_)) => return Err(InvalidSetting::Needs("a mechanism", "a username")),
         (Some(name), None | Some("PLAIN")) => AuthConfig::sasl_plain(name, password),
         (Some(name), Some("SCRAM-SHA-256")) => AuthConfig::sasl_scram_sha256(name, password),
         (Some(name), Some("SCRAM-SHA-512")) => AuthConfig::sasl_scram_sha512(name, password),
-        _ => return Err("mechanism is PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512".into()),
+        _ => {
+            return Err(invalid(
+                "mechanism",
+                "expected PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
+            ));
+        }
     };
     if first_url(endpoint)?.scheme() == "kafka" {
         return Ok(auth);
@@ -71,38 +77,73 @@ fn security(endpoint: &Endpoint) -> Result<AuthConfig, String> {
     )
 }
 
-pub(crate) async fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
-    let urls = to.endpoint.urls().map_err(misconfigured)?;
-    let servers = dialer
-        .usable(urls.iter().map(|url| Server::of(url, DEFAULT_PORT)))
-        .await?;
-    let servers: Vec<_> = servers.iter().map(Server::to_string).collect();
-    let builder = Kafka::builder(servers.join(","))
-        .client_id(format!("roost-{}-{}", to.hub.short(), to.partition))
-        .security(security(&to.endpoint).map_err(misconfigured)?)
-        .connect_timeout(REQUEST_TIMEOUT)
-        .request_timeout(REQUEST_TIMEOUT);
-    let kafka = Box::pin(builder.connect())
-        .await
-        .map_err(|error| failure(&error))?;
-    let limit = to.endpoint.max_message_size_in_bytes;
-    let batch_bytes = limit.unwrap_or(BATCH_BYTES).clamp(1, BATCH_BYTES) as usize;
-    let builder = kafka
-        .producer()
-        .batch_size(batch_bytes)
-        .linger(LINGER)
-        .max_block(REQUEST_TIMEOUT)
-        .delivery_timeout(DELIVERY_TIMEOUT)
-        .metrics_push(false);
-    Ok(Box::new(KafkaSink {
-        producer: Box::pin(builder.build())
-            .await
-            .map_err(|error| failure(&error))?,
-        batch_bytes,
-        alone: 0,
-        hub: to.hub.clone(),
-        topic: to.endpoint.topic.clone().unwrap_or_default(),
-    }))
+impl Settings {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
+        let topic = endpoint.topic.clone().unwrap_or_default();
+        let is_allowed =
+            |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
+        if !(1..=249).contains(&topic.len()) || !topic.chars().all(is_allowed) {
+            return Err(invalid(
+                "topic",
+                "must be 1 to 249 characters of A-Z, a-z, 0-9 and -._",
+            ));
+        }
+        let limit = endpoint.max_message_size_in_bytes;
+        Ok(Self {
+            servers: urls(endpoint)?
+                .iter()
+                .map(|url| Server::of(url, DEFAULT_PORT))
+                .collect(),
+            security: security(endpoint)?,
+            topic,
+            batch_bytes: limit.unwrap_or(BATCH_BYTES).clamp(1, BATCH_BYTES) as usize,
+        })
+    }
+
+    pub(crate) async fn connect(
+        self,
+        to: &Destination,
+        dialer: &Dialer,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        let servers = dialer.usable(self.servers.into_iter()).await?;
+        let servers: Vec<_> = servers.iter().map(Server::to_string).collect();
+        let (has_tls, has_sasl) = (self.security.requires_tls(), self.security.requires_sasl());
+        let explain = |error: KrafkaError| with_hint(failure(&error), has_tls, has_sasl);
+        let builder = Kafka::builder(servers.join(","))
+            .client_id(format!("roost-{}-{}", to.hub.short(), to.partition))
+            .security(self.security)
+            .max_response_size(MAX_RESPONSE_BYTES)
+            .connect_timeout(REQUEST_TIMEOUT)
+            .request_timeout(REQUEST_TIMEOUT);
+        let kafka = Box::pin(builder.connect()).await.map_err(explain)?;
+        let builder = kafka
+            .producer()
+            .batch_size(self.batch_bytes)
+            .linger(LINGER)
+            .max_block(REQUEST_TIMEOUT)
+            .delivery_timeout(DELIVERY_TIMEOUT)
+            .metrics_push(false);
+        Ok(Box::new(KafkaSink {
+            producer: Box::pin(builder.build()).await.map_err(explain)?,
+            batch_bytes: self.batch_bytes,
+            alone: 0,
+            hub: to.hub.clone(),
+            topic: self.topic,
+        }))
+    }
+}
+
+/// A broker that wants TLS or SASL does not say so: it sends an alert that reads as a length, or closes.
+fn with_hint(mut failure: Failure, has_tls: bool, has_sasl: bool) -> Failure {
+    let reason = failure.reason.to_ascii_lowercase();
+    let has_closed = ["closed", "reset"].iter().any(|word| reason.contains(word));
+    if !has_tls && (has_closed || reason.contains("length") || reason.contains("size")) {
+        failure.reason += "; if the broker wants TLS, use kafkas://";
+    }
+    if !has_sasl && has_closed {
+        failure.reason += "; if the broker wants SASL, give a username and a password";
+    }
+    failure
 }
 
 impl KafkaSink {
@@ -116,29 +157,39 @@ impl KafkaSink {
     }
 
     /// Queues all, and then waits for each.
-    async fn produce(&self, messages: &[RoutedMessage]) -> Result<Vec<Verdict>, Failure> {
-        let mut deliveries = Vec::with_capacity(messages.len());
+    async fn produce(&self, messages: &[RoutedMessage]) -> Vec<Verdict> {
+        let (deadline, mut deliveries) = (Deadline::start(), Vec::with_capacity(messages.len()));
         for message in messages {
             let record = self.record(message);
-            deliveries.push(match record.validate() {
-                Ok(()) => Ok(self
-                    .producer
-                    .enqueue(record)
-                    .await
-                    .map_err(|error| failure(&error))?),
-                Err(error) => Err(Verdict::Refused(describe(&error))),
-            });
+            if let Err(error) = record.validate() {
+                deliveries.push(Err(Verdict::Unfit(describe(&error))));
+                continue;
+            }
+            let queued = self.producer.enqueue(record).await;
+            let has_failed = queued.is_err();
+            deliveries.push(queued.map_err(|error| verdict(&error)));
+            if has_failed {
+                break;
+            }
         }
-        let mut verdicts = Vec::with_capacity(messages.len());
+        let mut verdicts = Vec::with_capacity(deliveries.len());
         for delivery in deliveries {
-            verdicts.push(match delivery {
-                Ok(delivery) => delivery
+            let settled = async {
+                Ok(match delivery {
+                    Ok(delivery) => delivery
+                        .await
+                        .map_or_else(|error| verdict(&error), |_| Verdict::Accepted),
+                    Err(verdict) => verdict,
+                })
+            };
+            verdicts.push(
+                deadline
+                    .limit(settled)
                     .await
-                    .map_or_else(|error| refusal(&error), |_| Ok(Verdict::Accepted))?,
-                Err(refused) => refused,
-            });
+                    .unwrap_or_else(Verdict::Failed),
+            );
         }
-        Ok(verdicts)
+        verdicts
     }
 }
 
@@ -149,31 +200,33 @@ impl Sink for KafkaSink {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            if self.alone > 0 {
-                self.alone -= 1;
-                return self.produce(&messages[..1]).await;
+            if self.alone > 0 || messages.len() == 1 {
+                self.alone = self.alone.saturating_sub(1);
+                return Ok(self.produce(&messages[..1]).await);
             }
-            let mut verdicts = self.produce(messages).await?;
-            // The producer halves a batch only twice, and then refuses all that are still in it.
-            let may_have_had_company = |(verdict, message): (&Verdict, &RoutedMessage)| {
-                *verdict != Verdict::Accepted && message.event.body.len() <= self.batch_bytes
-            };
-            if let Some(first) = verdicts.iter().zip(messages).position(may_have_had_company) {
-                self.alone = messages.len() - first;
-                verdicts.truncate(first);
+            let mut verdicts = self.produce(messages).await;
+            // A broker refuses a batch as a whole, and the producer halves it twice at most.
+            for (verdict, message) in verdicts.iter_mut().zip(messages) {
+                if matches!(verdict, Verdict::Refused(_))
+                    && message.event.body.len() <= self.batch_bytes
+                {
+                    *verdict = Verdict::Unsent;
+                    self.alone += 1;
+                }
             }
             Ok(verdicts)
         })
     }
 }
 
-fn refusal(error: &KrafkaError) -> Result<Verdict, Failure> {
+fn verdict(error: &KrafkaError) -> Verdict {
     match error {
         KrafkaError::Broker {
-            code: ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge,
+            code:
+                ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidRecord,
             ..
-        } => Ok(Verdict::Refused(describe(error))),
-        _ => Err(failure(error)),
+        } => Verdict::Refused(describe(error)),
+        _ => Verdict::Failed(failure(error)),
     }
 }
 
@@ -187,6 +240,7 @@ fn failure(error: &KrafkaError) -> Failure {
                 FailureKind::Unauthorized
             }
             ErrorCode::UnknownTopicOrPartition => FailureKind::NotFound,
+            ErrorCode::ThrottlingQuotaExceeded => FailureKind::Throttled,
             _ => FailureKind::Transient,
         },
         _ => FailureKind::Transient,

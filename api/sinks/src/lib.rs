@@ -13,6 +13,9 @@
 //! | `amqp` | `amqp`, `eventHubs`, `serviceBusQueues`, `serviceBusTopics` | an application property |
 //! | `influxdb` | `influxdb` | the point's time |
 //! | `nats` | `nats` | `Nats-Msg-Id` |
+//!
+//! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not
+//! trusted: what it sends passes a limit (`metered`, `http`) before anything decodes it.
 
 mod amqp;
 mod batching;
@@ -23,67 +26,102 @@ mod files;
 mod forms;
 mod http;
 mod influxdb;
+mod invalid;
 mod kafka;
+mod metered;
 mod mqtt;
 mod nats;
 mod postgresql;
+mod template;
 mod tls;
 mod webhook;
 
 use futures::future::BoxFuture;
-use roost_actors::sink::{Connector, Destination, Sink};
+use roost_actors::sink::{Confinement, Connector, Destination, Sink};
 use roost_model::routing::{Endpoint, EndpointKind, Failure};
 
 pub use config::RoutingConfig;
 use dial::Dialer;
+use invalid::InvalidSetting;
 
 /// Opens the sinks of all kinds.
 #[derive(Debug)]
 pub struct Sinks {
     config: RoutingConfig,
-    dialer: Dialer,
+}
+
+/// An endpoint, parsed for its protocol.
+enum Settings {
+    Webhook(webhook::Settings),
+    Kafka(Box<kafka::Settings>),
+    Files(files::Settings),
+    Postgresql(Box<postgresql::Settings>),
+    Mqtt(mqtt::Settings),
+    Amqp(amqp::Settings),
+    Influxdb(influxdb::Settings),
+    Nats(nats::Settings),
 }
 
 impl Sinks {
     pub fn new(config: RoutingConfig) -> Self {
-        Self {
-            dialer: Dialer::new(&config.denied_networks),
-            config,
-        }
+        Self { config }
+    }
+
+    fn parse(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<Settings, InvalidSetting> {
+        use EndpointKind::*;
+        tls::check(endpoint)?;
+        Ok(match kind {
+            Http => Settings::Webhook(webhook::Settings::parse(endpoint)?),
+            Kafka => Settings::Kafka(Box::new(kafka::Settings::parse(endpoint)?)),
+            Objects | StorageContainers => {
+                Settings::Files(files::Settings::parse(endpoint, &self.config)?)
+            }
+            Postgresql => Settings::Postgresql(Box::new(postgresql::Settings::parse(endpoint)?)),
+            Mqtt => Settings::Mqtt(mqtt::Settings::parse(endpoint)?),
+            Amqp | EventHubs | ServiceBusQueues | ServiceBusTopics => {
+                Settings::Amqp(amqp::Settings::parse(endpoint)?)
+            }
+            Influxdb => Settings::Influxdb(influxdb::Settings::parse(endpoint)?),
+            Nats => Settings::Nats(nats::Settings::parse(endpoint)?),
+        })
+    }
+
+    async fn open(
+        &self,
+        to: &Destination,
+        confinement: Option<&Confinement>,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        let dialer = &Dialer::new(&self.config, confinement).await;
+        let opening: BoxFuture<'_, _> = match self.parse(to.kind, &to.endpoint)? {
+            Settings::Webhook(settings) => return settings.connect(to, dialer),
+            Settings::Influxdb(settings) => return settings.connect(dialer),
+            Settings::Kafka(settings) => Box::pin(settings.connect(to, dialer)),
+            Settings::Files(settings) => Box::pin(settings.create(to, dialer, confinement)),
+            Settings::Postgresql(settings) => Box::pin(settings.connect(to, dialer)),
+            Settings::Mqtt(settings) => Box::pin(settings.connect(to, dialer)),
+            Settings::Amqp(settings) => Box::pin(settings.connect(to, dialer)),
+            Settings::Nats(settings) => Box::pin(settings.connect(to, dialer)),
+        };
+        opening.await
     }
 }
 
 impl Connector for Sinks {
     fn check(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<(), String> {
-        use EndpointKind::*;
-        tls::check(endpoint)?;
-        match kind {
-            Http => webhook::check(endpoint),
-            Kafka => kafka::check(endpoint),
-            Objects | StorageContainers => files::check(endpoint, &self.config),
-            Postgresql => postgresql::check(endpoint),
-            Mqtt => mqtt::check(endpoint),
-            Amqp | EventHubs | ServiceBusQueues | ServiceBusTopics => amqp::check(endpoint),
-            Influxdb => influxdb::check(endpoint),
-            Nats => nats::check(endpoint),
-        }
+        let parsed = self.parse(kind, endpoint);
+        parsed.map(drop).map_err(|error| error.to_string())
     }
 
     fn connect<'a>(&'a self, to: &'a Destination) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        use EndpointKind::*;
-        let dialer = &self.dialer;
-        match to.kind {
-            Http => Box::pin(async { webhook::connect(to, dialer) }),
-            Kafka => Box::pin(kafka::connect(to, dialer)),
-            Objects | StorageContainers => Box::pin(files::create(to, dialer, &self.config)),
-            Postgresql => Box::pin(postgresql::connect(to, dialer)),
-            Mqtt => Box::pin(mqtt::connect(to, dialer)),
-            Amqp | EventHubs | ServiceBusQueues | ServiceBusTopics => {
-                Box::pin(amqp::connect(to, dialer))
-            }
-            Influxdb => Box::pin(async { influxdb::connect(to, dialer) }),
-            Nats => Box::pin(nats::connect(to, dialer)),
-        }
+        Box::pin(self.open(to, None))
+    }
+
+    fn connect_confined<'a>(
+        &'a self,
+        to: &'a Destination,
+        confinement: &'a Confinement,
+    ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
+        Box::pin(self.open(to, Some(confinement)))
     }
 }
 

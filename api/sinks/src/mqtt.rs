@@ -1,90 +1,227 @@
-//! Another MQTT broker, by MQTT 3.1.1 with QoS 1, which keeps the order of one connection [MQTT-4.6.0-6].
+//! Another MQTT broker, with QoS 1, which keeps the order of one connection [MQTT-4.6.0-6].
+//!
+//! The sink speaks version 5, in which a broker tells its limits and can refuse a message, and 3.1.1 to a broker that
+//! does not know it.
+
+mod packet;
 
 use std::borrow::Cow;
 
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Sink, Verdict};
-use roost_model::routing::{Encoding, Endpoint, Failure, FailureKind, RoutedMessage};
+use roost_model::routing::{Encoding, Endpoint, Failure, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, Timestamp};
-use roost_mqtt::client::{Client, ConnectError, ConnectOptions};
+use tokio::io::{AsyncWriteExt as _, BufReader};
 
-use crate::dial::{Dialer, Server, first_url};
-use crate::failure::{describe, misconfigured, transient};
-use crate::forms::{JsonRecord, Template, global_id, write_json};
-use crate::tls;
+use crate::dial::{Dialer, Server};
+use crate::failure::{Deadline, transient};
+use crate::forms::{JsonRecord, global_id, write_json};
+use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
+use crate::metered::{Meter, Metered};
+use crate::template::Template;
+use crate::tls::{self, Stream, Tls};
+use packet::{BrokerLimits, Packet, Reason, Version};
 
 /// Messages without an acknowledgement; mosquitto's own default for the other direction.
 const WINDOW: usize = 20;
 const BATCH: usize = 500;
 
-struct Broker {
-    client: Client,
-    hub: HubName,
+pub(crate) struct Settings {
+    server: Server,
+    tls: Option<Tls>,
+    client_id: Option<String>,
+    username: Option<String>,
+    password: Option<Secret>,
     topic: Template,
     /// Whether a message is a JSON record, or just its body.
     sends_records: bool,
 }
 
-pub(crate) fn check(endpoint: &Endpoint) -> Result<(), String> {
-    if endpoint
-        .encoding
-        .is_some_and(|encoding| encoding != Encoding::Json)
-    {
-        return Err(
-            "encoding is JSON for records with properties, or absent for bodies as they are".into(),
-        );
-    }
-    topic(endpoint).map(drop)
+struct Broker {
+    settings: Settings,
+    hub: HubName,
+    stream: BufReader<Metered<Box<dyn Stream>>>,
+    meter: Meter,
+    version: Version,
+    limits: BrokerLimits,
 }
 
-fn topic(endpoint: &Endpoint) -> Result<Template, String> {
-    Template::parse("topic", endpoint.topic.as_deref(), "/+#")
-}
-
-pub(crate) async fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
-    let endpoint = &to.endpoint;
-    let url = first_url(endpoint).map_err(misconfigured)?;
-    let is_secure = url.scheme() == "mqtts";
-    let server = Server::of(&url, if is_secure { 8883 } else { 1883 });
-    let options = ConnectOptions {
-        username: endpoint.username.clone(),
-        password: endpoint
-            .password
+impl Settings {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
+        if endpoint
+            .encoding
+            .is_some_and(|encoding| encoding != Encoding::Json)
+        {
+            return Err(invalid(
+                "encoding",
+                "expected JSON for records with properties, or none for bodies as they are",
+            ));
+        }
+        let url = first_url(endpoint)?;
+        let is_secure = url.scheme() == "mqtts";
+        let client_id = parameter(&url, "client_id");
+        if client_id
             .as_ref()
-            .map(|password| password.expose().to_owned()),
-        window: WINDOW,
+            .is_some_and(|id| !id.contains("{partition}"))
+        {
+            return Err(invalid(
+                "url",
+                "client_id must contain {partition}, because each partition has its own connection",
+            ));
+        }
+        let texts = [
+            client_id.as_deref(),
+            endpoint.username.as_deref(),
+            endpoint.password.as_ref().map(Secret::expose),
+        ];
+        if texts
+            .into_iter()
+            .flatten()
+            .any(|text| text.len() > u16::MAX.into())
+        {
+            return Err(invalid(
+                "client_id, username or password",
+                "must have at most 65,535 bytes",
+            ));
+        }
+        Ok(Self {
+            server: Server::of(&url, if is_secure { 8883 } else { 1883 }),
+            tls: Tls::parse_if(is_secure, endpoint)?,
+            client_id,
+            username: endpoint.username.clone(),
+            password: endpoint.password.clone(),
+            topic: Template::parse("topic", endpoint.topic.as_deref(), "/+#")?,
+            sends_records: endpoint.encoding.is_some(),
+        })
+    }
+
+    pub(crate) async fn connect(
+        self,
+        to: &Destination,
+        dialer: &Dialer,
+    ) -> Result<Box<dyn Sink>, Failure> {
         // The same at every leader, so that the broker cuts off a deposed one.
-        ..ConnectOptions::new(
-            server.to_string(),
-            format!("{}-{}-{}", to.hub, endpoint.name, to.partition),
-        )
-    };
-    let stream = tls::open(dialer, &server, is_secure, endpoint).await?;
-    let client = Client::connect_over(stream, options)
-        .await
-        .map_err(|error| match error {
-            ConnectError::Refused(4 | 5) => {
-                Failure::new(FailureKind::Unauthorized, describe(&error))
+        let client_id = match &self.client_id {
+            Some(id) => id.replace("{partition}", &to.partition.to_string()),
+            None => format!("{}-{}-{}", to.hub, to.endpoint.name, to.partition),
+        };
+        let login = [
+            self.username.as_deref(),
+            self.password.as_ref().map(Secret::expose),
+        ];
+        let mut version = Version::Five;
+        loop {
+            let meter = Meter::default();
+            let mut stream = BufReader::new(
+                meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?),
+            );
+            let answer = async {
+                stream
+                    .write_all(&packet::connect(version, &client_id, login))
+                    .await?;
+                stream.flush().await?;
+                packet::read(&mut stream).await
+            };
+            match answer.await {
+                Ok(Packet::ConnAck(Reason::SUCCESS, limits)) if limits.has_qos_1 => {
+                    let (settings, hub) = (self, to.hub.clone());
+                    return Ok(Box::new(Broker {
+                        settings,
+                        hub,
+                        stream,
+                        meter,
+                        version,
+                        limits,
+                    }));
+                }
+                // Some brokers just close the connection for a version that they do not know.
+                Ok(Packet::ConnAck(Reason::OLD_UNKNOWN_VERSION | Reason::UNKNOWN_VERSION, _))
+                | Err(_)
+                    if version == Version::Five =>
+                {
+                    version = Version::Three;
+                }
+                Ok(Packet::ConnAck(Reason::SUCCESS, _)) => {
+                    return Err(Failure::new(
+                        FailureKind::InternalError,
+                        "the broker does not support QoS 1",
+                    ));
+                }
+                Ok(Packet::ConnAck(reason, _)) => {
+                    return Err(failure("the broker refused the connection", reason));
+                }
+                Ok(_) => {
+                    return Err(Failure::new(
+                        FailureKind::InternalError,
+                        "the server does not answer as an MQTT broker",
+                    ));
+                }
+                Err(error) => return Err(transient(error)),
             }
-            error => transient(error),
-        })?;
-    Ok(Box::new(Broker {
-        client,
-        hub: to.hub.clone(),
-        topic: topic(endpoint).map_err(misconfigured)?,
-        sends_records: endpoint.encoding.is_some(),
-    }))
+        }
+    }
 }
 
 impl Broker {
     fn payload<'m>(&self, message: &'m RoutedMessage) -> Cow<'m, [u8]> {
-        if !self.sends_records {
+        if !self.settings.sends_records {
             return Cow::Borrowed(&message.event.body);
         }
         let (mut record, mut bytes) = (JsonRecord::of(message), Vec::new());
         record.event_id = Some(global_id(&self.hub, message));
         write_json(&mut bytes, &record);
         bytes.into()
+    }
+
+    /// Keeps the window full until all have their verdict. A packet's id is its message's place plus one.
+    async fn publish(
+        &mut self,
+        messages: &[RoutedMessage],
+        verdicts: &mut Vec<Verdict>,
+    ) -> Result<(), Failure> {
+        let (window, mut in_flight, mut out) =
+            (self.limits.receive_maximum.min(WINDOW), 0, Vec::new());
+        loop {
+            while in_flight < window
+                && self.stream.buffer().is_empty()
+                && let Some(message) = messages.get(verdicts.len())
+            {
+                let (id, topic) = (verdicts.len() as u16 + 1, self.settings.topic.fill(message));
+                let packet = packet::publish(self.version, id, &topic, &self.payload(message));
+                if packet.len() > self.limits.max_packet_bytes {
+                    let (size, limit) = (packet.len(), self.limits.max_packet_bytes);
+                    verdicts.push(Verdict::Unfit(format!(
+                        "its packet has {size} bytes, and the broker takes {limit}"
+                    )));
+                    continue;
+                }
+                out.extend(packet);
+                verdicts.push(Verdict::Unsent);
+                in_flight += 1;
+            }
+            if in_flight == 0 && verdicts.len() == messages.len() {
+                return Ok(());
+            }
+            // If the broker has closed the connection, its last acknowledgements can still be read.
+            if !out.is_empty() && self.stream.write_all(&out).await.is_ok() {
+                let _ = self.stream.flush().await;
+            }
+            out.clear();
+            match packet::read(&mut self.stream).await.map_err(transient)? {
+                Packet::PubAck(id, reason) => {
+                    if let Some(open @ Verdict::Unsent) =
+                        verdicts.get_mut(usize::from(id).wrapping_sub(1))
+                    {
+                        *open = verdict(reason);
+                        in_flight -= 1;
+                    }
+                }
+                Packet::Disconnect(reason) => {
+                    return Err(failure("the broker closed the connection", reason));
+                }
+                Packet::ConnAck(..) | Packet::Other => {}
+            }
+        }
     }
 }
 
@@ -94,26 +231,53 @@ impl Sink for Broker {
         messages: &'a [RoutedMessage],
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
-        let batch = messages.iter().take(BATCH);
-        let batch: Vec<_> = batch
-            .map(|one| (self.topic.fill(one), self.payload(one)))
-            .collect();
         Box::pin(async move {
-            let verdicts = vec![Verdict::Accepted; batch.len()];
-            let largest = batch
+            self.meter.reset();
+            let (batch, mut verdicts) = (&messages[..messages.len().min(BATCH)], Vec::new());
+            let Err(mut failure) = Deadline::start()
+                .limit(self.publish(batch, &mut verdicts))
+                .await
+            else {
+                return Ok(verdicts);
+            };
+            let open = verdicts
+                .iter_mut()
+                .zip(batch)
+                .filter(|(verdict, _)| **verdict == Verdict::Unsent);
+            let open: Vec<_> = open.collect();
+            let Some(largest) = open
                 .iter()
-                .map(|(_, payload)| payload.len())
+                .map(|(_, message)| self.payload(message).len())
                 .max()
-                .unwrap_or(0);
-            let published = async { self.client.publish_many(batch.into_iter()).await?.await };
-            // MQTT 3.1.1 has no way to refuse a message but to close the connection.
-            published.await.map(|_| verdicts).map_err(|error| {
-                let hint = "if the broker takes less, set maxMessageSizeInBytes";
-                Failure::new(
-                    FailureKind::Transient,
-                    format!("{error}; the largest message had {largest} bytes, and {hint}"),
-                )
-            })
+            else {
+                verdicts.push(Verdict::Failed(failure));
+                return Ok(verdicts);
+            };
+            // Version 3.1.1 has no way to refuse a message but to close the connection.
+            if failure.kind == FailureKind::Transient {
+                failure.reason += &format!(
+                    "; the largest message had {largest} bytes, and if the broker takes less, set maxMessageSizeInBytes"
+                );
+            }
+            for (verdict, _) in open {
+                *verdict = Verdict::Failed(failure.clone());
+            }
+            Ok(verdicts)
         })
     }
+}
+
+fn verdict(reason: Reason) -> Verdict {
+    match reason {
+        Reason::SUCCESS | Reason::NO_SUBSCRIBERS => Verdict::Accepted,
+        // Rights go by the topic, which may be one device's.
+        Reason::NOT_AUTHORIZED | Reason::INVALID_TOPIC | Reason::INVALID_PAYLOAD => {
+            Verdict::Refused(format!("the broker refused it: {reason}"))
+        }
+        _ => Verdict::Failed(failure("the broker did not take a message", reason)),
+    }
+}
+
+fn failure(what: &str, reason: Reason) -> Failure {
+    Failure::new(reason.kind(), format!("{what}: {reason}"))
 }

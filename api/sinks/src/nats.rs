@@ -1,108 +1,155 @@
 //! NATS JetStream. A stream drops a message whose `Nats-Msg-Id` it has seen within its duplicate window.
 
-use std::error::Error as _;
+mod connection;
+mod login;
 
-use async_nats::jetstream::context::{PublishError, PublishErrorKind};
-use async_nats::jetstream::{self, ErrorCode};
-use async_nats::{ConnectErrorKind, ConnectOptions, HeaderMap, HeaderName};
+use std::fmt::Write as _;
+
+use async_nats::HeaderName;
+use async_nats::jetstream::ErrorCode;
+use async_nats::jetstream::publish::PublishAck;
+use async_nats::jetstream::response::Response;
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Sink, Verdict};
-use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage, Secret};
+use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage};
 use roost_model::{HubName, Timestamp};
 
-use crate::batching::of_distinct_senders;
-use crate::dial::{Dialer, Server, first_url};
-use crate::failure::{describe, misconfigured};
-use crate::forms::{Template, global_id, has_prefix, headers};
-use crate::tls;
+use crate::batching::{first_of_each_sender, spread};
+use crate::dial::{Dialer, Server};
+use crate::failure::Deadline;
+use crate::forms::{global_id, has_prefix, headers};
+use crate::invalid::{InvalidSetting, invalid, urls};
+use crate::template::Template;
+use crate::tls::Tls;
+use connection::{Connection, Reply};
+use login::Login;
 
 const DEFAULT_PORT: u16 = 4222;
 const WINDOW: usize = 256;
 
-struct JetStream {
-    context: jetstream::Context,
-    hub: HubName,
+pub(crate) struct Settings {
+    servers: Vec<Server>,
+    tls: Tls,
+    /// Otherwise TLS is used only if the server demands it.
+    requires_tls: bool,
+    login: Login,
     subject: Template,
 }
 
-pub(crate) fn check(endpoint: &Endpoint) -> Result<(), String> {
-    if endpoint
-        .subject
-        .as_deref()
-        .unwrap_or_default()
-        .split('.')
-        .any(str::is_empty)
-    {
-        return Err("subject has an empty token".into());
-    }
-    subject(endpoint).and(credentials(endpoint)).map(drop)
+struct JetStream {
+    connection: Connection,
+    hub: HubName,
+    endpoint: String,
+    subject: Template,
 }
 
-fn subject(endpoint: &Endpoint) -> Result<Template, String> {
-    Template::parse("subject", endpoint.subject.as_deref(), ".*> ")
-}
-
-fn credentials(endpoint: &Endpoint) -> Result<ConnectOptions, String> {
-    let options = ConnectOptions::new();
-    match (&endpoint.username, &endpoint.token, &endpoint.credentials) {
-        (None, None, None) => Ok(options),
-        (Some(name), None, None) => {
-            let password = endpoint.password.as_ref().map_or("", Secret::expose);
-            Ok(options.user_and_password(name.clone(), password.to_owned()))
+impl Settings {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
+        let subject = endpoint.subject.as_deref();
+        if subject.unwrap_or_default().split('.').any(str::is_empty) {
+            return Err(invalid("subject", "must have no empty token"));
         }
-        (None, Some(token), None) => Ok(options.token(token.expose().to_owned())),
-        (None, None, Some(file)) => options
-            .credentials(file.expose())
-            .map_err(|_| "credentials is not the content of a .creds file".into()),
-        _ => Err("give only one of username, token and credentials".into()),
+        let urls = urls(endpoint)?;
+        Ok(Self {
+            servers: urls
+                .iter()
+                .map(|url| Server::of(url, DEFAULT_PORT))
+                .collect(),
+            tls: Tls::parse(endpoint)?,
+            requires_tls: urls[0].scheme() == "tls",
+            login: Login::parse(endpoint)?,
+            subject: Template::parse("subject", subject, ".*> ")?,
+        })
     }
-}
 
-pub(crate) async fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
-    let endpoint = &to.endpoint;
-    let urls = endpoint.urls().map_err(misconfigured)?;
-    let servers = dialer
-        .usable(urls.iter().map(|url| Server::of(url, DEFAULT_PORT)))
-        .await?;
-    let servers: Vec<_> = servers.iter().map(Server::to_string).collect();
-    let options = credentials(endpoint)
-        .map_err(misconfigured)?
-        .name(format!("roost {} {}", to.hub, to.partition))
-        .require_tls(first_url(endpoint).map_err(misconfigured)?.scheme() == "tls")
-        .tls_client_config(tls::client_config(endpoint).map_err(misconfigured)?)
-        .ignore_discovered_servers()
-        // The lane connects anew.
-        .max_reconnects(1);
-    let client = Box::pin(options.connect(servers)).await.map_err(|error| {
-        let kind = match error.kind() {
-            ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-                FailureKind::Unauthorized
-            }
-            ConnectErrorKind::TimedOut => FailureKind::Timeout,
-            _ => FailureKind::Transient,
+    /// Takes the first server that lets it in. Each partition begins with another one.
+    pub(crate) async fn connect(
+        mut self,
+        to: &Destination,
+        dialer: &Dialer,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        let (name, first) = (
+            format!("roost {} {}", to.hub, to.partition),
+            usize::from(to.partition.get()) % self.servers.len(),
+        );
+        self.servers.rotate_left(first);
+        let open = |server| {
+            Connection::open(
+                dialer,
+                server,
+                (&self.tls, self.requires_tls),
+                &self.login,
+                &name,
+            )
         };
-        Failure::new(kind, describe(&error))
-    })?;
-    Ok(Box::new(JetStream {
-        context: jetstream::new(client),
-        hub: to.hub.clone(),
-        subject: subject(endpoint).map_err(misconfigured)?,
-    }))
+        let mut opened = open(&self.servers[0]).await;
+        for server in &self.servers[1..] {
+            if opened.is_err() {
+                opened = open(server).await;
+            }
+        }
+        Ok(Box::new(JetStream {
+            connection: opened?,
+            hub: to.hub.clone(),
+            endpoint: to.endpoint.name.to_ascii_lowercase(),
+            subject: self.subject,
+        }))
+    }
 }
 
 /// Leaves out names that NATS cannot carry, and those by which a device could command the stream.
-pub(crate) fn nats_headers(hub: &HubName, message: &RoutedMessage) -> HeaderMap {
-    let mut all = HeaderMap::new();
+///
+/// A stream compares ids whatever their subjects, so the id has the endpoint. Its time tells the event from one of
+/// another hub that had this name.
+pub(crate) fn header_block(hub: &HubName, endpoint: &str, message: &RoutedMessage) -> String {
+    let (id, time) = (global_id(hub, message), message.enqueued_at.as_millis());
+    let mut block = format!("NATS/1.0\r\nNats-Msg-Id: {id}/{endpoint}/{time}\r\n");
     for (name, value) in headers(hub, message) {
-        if let Ok(valid) = name.parse::<HeaderName>()
-            && !name.is_empty()
-            && !has_prefix(name, "nats-")
-        {
-            all.insert(valid, &*value);
+        if !name.is_empty() && name.parse::<HeaderName>().is_ok() && !has_prefix(name, "nats-") {
+            let _ = write!(block, "{name}: {}\r\n", value.replace(['\r', '\n'], " "));
         }
     }
-    all.insert(async_nats::header::NATS_MESSAGE_ID, global_id(hub, message));
-    all
+    block + "\r\n"
+}
+
+impl JetStream {
+    /// Publishes all, and then reads replies until each has its verdict.
+    async fn publish(
+        &mut self,
+        batch: &[&RoutedMessage],
+        verdicts: &mut [Verdict],
+    ) -> Result<(), Failure> {
+        let mut open = 0;
+        self.connection.begin_batch();
+        for (place, message) in batch.iter().enumerate() {
+            let headers = header_block(&self.hub, &self.endpoint, message);
+            let (size, limit) = (
+                headers.len() + message.event.body.len(),
+                self.connection.max_payload,
+            );
+            if size > limit {
+                verdicts[place] = Verdict::Unfit(format!(
+                    "it has {size} bytes, and the server's max_payload is {limit}"
+                ));
+                continue;
+            }
+            self.connection.publish(
+                &self.subject.fill(message),
+                place,
+                &headers,
+                &message.event.body,
+            );
+            open += 1;
+        }
+        while open > 0 {
+            let (place, reply) = self.connection.next_reply().await?;
+            if let Some(unsettled @ Verdict::Unsent) = verdicts.get_mut(place) {
+                *unsettled = verdict(reply, || self.subject.fill(batch[place]));
+                open -= 1;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Sink for JetStream {
@@ -112,51 +159,53 @@ impl Sink for JetStream {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            let mut pending = Vec::new();
-            for message in of_distinct_senders(messages, WINDOW) {
-                let (subject, headers) =
-                    (self.subject.fill(message), nats_headers(&self.hub, message));
-                let sent = self.context.publish_with_headers(
-                    subject.clone(),
-                    headers,
-                    message.event.body.clone(),
-                );
-                pending.push((subject, sent.await));
+            let places = first_of_each_sender(messages, WINDOW);
+            let batch: Vec<_> = places.iter().map(|place| &messages[*place]).collect();
+            let mut verdicts = vec![Verdict::Unsent; batch.len()];
+            if let Err(failure) = Deadline::start()
+                .limit(self.publish(&batch, &mut verdicts))
+                .await
+            {
+                for open in verdicts
+                    .iter_mut()
+                    .filter(|verdict| **verdict == Verdict::Unsent)
+                {
+                    *open = Verdict::Failed(failure.clone());
+                }
             }
-            let mut verdicts = Vec::new();
-            for (subject, sent) in pending {
-                let stored = async { sent?.await }.await;
-                verdicts.push(
-                    stored.map_or_else(
-                        |error| refusal(&subject, &error),
-                        |_| Ok(Verdict::Accepted),
-                    )?,
-                );
-            }
-            Ok(verdicts)
+            Ok(spread(&places, verdicts))
         })
     }
 }
 
-fn refusal(subject: &str, error: &PublishError) -> Result<Verdict, Failure> {
-    let of_stream = error
-        .source()
-        .and_then(|cause| cause.downcast_ref::<jetstream::Error>());
+/// Only a stream's acknowledgement is a delivery; any subscriber of the subject can reply.
+fn verdict(reply: Reply, subject: impl Fn() -> String) -> Verdict {
+    let failed = |kind, reason: &str| {
+        Verdict::Failed(Failure::new(
+            kind,
+            format!("subject {}: {reason}", subject()),
+        ))
+    };
+    let Reply::Payload(payload) = reply else {
+        return failed(FailureKind::NotFound, "no stream found");
+    };
     let too_large = [
         ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM,
         ErrorCode::STREAM_HEADER_EXCEEDS_MAXIMUM,
     ];
-    let kind = match error.kind() {
-        PublishErrorKind::MaxPayloadExceeded => return Ok(Verdict::Refused(describe(error))),
-        _ if of_stream.is_some_and(|cause| too_large.contains(&cause.error_code())) => {
-            return Ok(Verdict::Refused(describe(error)));
+    match serde_json::from_slice::<Response<PublishAck>>(&payload) {
+        Ok(Response::Ok(_)) => Verdict::Accepted,
+        Ok(Response::Err { error }) if too_large.contains(&error.error_code()) => {
+            Verdict::Refused(error.to_string())
         }
-        PublishErrorKind::StreamNotFound => FailureKind::NotFound,
-        PublishErrorKind::TimedOut => FailureKind::Timeout,
-        _ => FailureKind::Transient,
-    };
-    Err(Failure::new(
-        kind,
-        format!("subject {subject}: {}", describe(error)),
-    ))
+        // A full stream that discards new messages answers 503.
+        Ok(Response::Err { error }) if [429, 503].contains(&error.code()) => {
+            failed(FailureKind::Throttled, &error.to_string())
+        }
+        Ok(Response::Err { error }) => failed(FailureKind::Transient, &error.to_string()),
+        Err(_) => failed(
+            FailureKind::NotFound,
+            "the reply is not a stream's acknowledgement",
+        ),
+    }
 }

@@ -1,164 +1,124 @@
 //! PostgreSQL and TimescaleDB: one statement for each batch, which passes over rows that are there.
+//!
+//! No statement has a name, so a pooler such as PgBouncer may give each one another session.
 
-use std::borrow::Cow;
+mod error;
+mod settings;
+mod table;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, poll_fn};
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::Timestamp;
-use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage};
+use roost_model::routing::{Failure, RoutedMessage};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio_postgres::config::SslMode;
-use tokio_postgres::error::SqlState;
+use tokio_postgres::Error;
 use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Config, Error, Statement};
 use tokio_postgres_rustls::MakeRustlsConnect;
-use url::Url;
 
 use crate::batching::Halving;
-use crate::dial::{Dialer, Server, first_url};
-use crate::failure::{describe, misconfigured, transient};
-use crate::forms::{Properties, SystemProperties, json_text};
-use crate::tls;
+use crate::dial::Dialer;
+use crate::failure::transient;
+use crate::metered::{Meter, Metered};
+use error::{failure, is_about_a_row, is_about_a_value, reason};
+pub(crate) use settings::Settings;
+use table::{Bodies, Table};
 
-const DEFAULT_PORT: u16 = 5432;
 const BATCH_ROWS: usize = 5000;
-/// What follows `INSERT INTO table`. The table stands in `docs/guides/endpoints.md`.
-const INSERT: &str = "\
-    (hub, partition, sequence, enqueued_at, source, device_id, module_id, properties, system_properties, body, body_bytes) \
-    SELECT $1::text, $2::int4, sequence, to_timestamp(millis / 1000.0), source, device, module, \
-        properties::jsonb, system::jsonb, body::jsonb, bytes \
-    FROM unnest($3::int8[], $4::int8[], $5::text[], $6::text[], $7::text[], $8::text[], $9::text[], $10::text[], $11::bytea[]) \
-        AS given (sequence, millis, source, device, module, properties, system, body, bytes) \
-    ON CONFLICT DO NOTHING";
 
 struct Postgres {
-    client: Client,
-    insert: Statement,
-    hub: String,
-    partition: i32,
+    table: Table,
     batches: Halving,
+    meter: Meter,
+    /// Why the connection has ended; the client only says that it has.
+    ended: watch::Receiver<Option<Failure>>,
     /// Dropping it closes the connection, even in the middle of a statement.
-    _connection: JoinSet<Result<(), Error>>,
+    _connection: JoinSet<()>,
 }
 
-pub(crate) fn check(endpoint: &Endpoint) -> Result<(), String> {
-    ssl_mode(&first_url(endpoint)?)
-        .and(quoted_table(endpoint))
-        .map(drop)
-}
-
-/// Whatever is not `disable` verifies the server's certificate and name.
-fn ssl_mode(url: &Url) -> Result<SslMode, String> {
-    url.query_pairs()
-        .try_fold(SslMode::Require, |_, (name, value)| {
-            match (&*name, &*value) {
-                ("sslmode", "disable") => Ok(SslMode::Disable),
-                ("sslmode", "require" | "verify-ca" | "verify-full") => Ok(SslMode::Require),
-                _ => Err(
-                    "url may have sslmode=disable or sslmode=verify-full, and no other parameter"
-                        .into(),
-                ),
+impl Settings {
+    pub(crate) async fn connect(
+        self,
+        to: &Destination,
+        dialer: &Dialer,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        let mut secure = MakeRustlsConnect::new(self.tls.config());
+        let secure =
+            MakeTlsConnect::<Metered<TcpStream>>::make_tls_connect(&mut secure, &self.server.host);
+        let meter = Meter::default();
+        let stream = meter.attach(dialer.connect(&self.server).await?);
+        let connected = self
+            .config
+            .connect_raw(stream, secure.map_err(transient)?)
+            .await;
+        let (client, mut connection) = connected.map_err(|error| failure(&error))?;
+        let (end, ended) = watch::channel(None);
+        // Polled by message, because the connection as a future logs the server's notices.
+        let drive = async move {
+            while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {
+                if let Err(error) = message {
+                    end.send_replace(Some(failure(&error)));
+                    return;
+                }
             }
-        })
-}
-
-/// `schema.table` or `table`; folded to lower case as SQL does, unless a part is in double quotes.
-fn quoted_table(endpoint: &Endpoint) -> Result<String, String> {
-    let parts: Vec<_> = endpoint
-        .table
-        .as_deref()
-        .unwrap_or_default()
-        .split('.')
-        .collect();
-    let quote = |part: &&str| {
-        let exact = part
-            .strip_prefix('"')
-            .and_then(|part| part.strip_suffix('"'));
-        let name = exact.map_or_else(|| part.to_ascii_lowercase(), str::to_owned);
-        let is_plain = |sign: char| sign.is_alphanumeric() || "_$-".contains(sign);
-        (!name.is_empty() && name.chars().all(is_plain)).then(|| format!("\"{name}\""))
-    };
-    match parts.iter().map(quote).collect::<Option<Vec<_>>>() {
-        Some(quoted) if quoted.len() <= 2 => Ok(quoted.join(".")),
-        _ => Err("table is a name or schema.name, of letters, digits and signs of _$-".into()),
+        };
+        Ok(Box::new(Postgres {
+            table: Table::new(client, self.table, to),
+            batches: Halving::new(BATCH_ROWS),
+            meter,
+            ended,
+            _connection: JoinSet::from_iter([drive]),
+        }))
     }
-}
-
-pub(crate) async fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
-    let endpoint = &to.endpoint;
-    let url = first_url(endpoint).map_err(misconfigured)?;
-    let mut config = Config::new();
-    config
-        .user(endpoint.username.as_deref().unwrap_or_default())
-        .application_name("roost")
-        .ssl_mode(ssl_mode(&url).map_err(misconfigured)?);
-    if let Some(database) = url.path().strip_prefix('/').filter(|name| !name.is_empty()) {
-        config.dbname(percent_encoding::percent_decode_str(database).decode_utf8_lossy());
-    }
-    if let Some(password) = &endpoint.password {
-        config.password(password.expose());
-    }
-    let server = Server::of(&url, DEFAULT_PORT);
-    let mut secure = MakeRustlsConnect::new(tls::client_config(endpoint).map_err(misconfigured)?);
-    let secure =
-        MakeTlsConnect::<tokio::net::TcpStream>::make_tls_connect(&mut secure, &server.host);
-    let connected = config
-        .connect_raw(dialer.connect(&server).await?, secure.map_err(transient)?)
-        .await;
-    let (client, connection) = connected.map_err(|error| failure(&error))?;
-    let _connection = JoinSet::from_iter([connection]);
-    let insert = format!(
-        "INSERT INTO {} {INSERT}",
-        quoted_table(endpoint).map_err(misconfigured)?
-    );
-    Ok(Box::new(Postgres {
-        insert: client
-            .prepare(&insert)
-            .await
-            .map_err(|error| failure(&error))?,
-        client,
-        hub: to.hub.to_string(),
-        partition: to.partition.get().into(),
-        batches: Halving::new(BATCH_ROWS),
-        _connection,
-    }))
 }
 
 impl Postgres {
-    async fn insert(&self, batch: &[RoutedMessage]) -> Result<u64, Error> {
-        fn column<'m, T>(
-            batch: &'m [RoutedMessage],
-            value: impl Fn(&'m RoutedMessage) -> T,
-        ) -> Vec<T> {
-            batch.iter().map(value).collect()
+    async fn store(&mut self, batch: &[RoutedMessage]) -> Result<Vec<Verdict>, Failure> {
+        let mut inserted = self.table.insert(batch, Bodies::AsJson).await;
+        if batch.len() == 1 && inserted.as_ref().is_err_and(is_about_a_value) {
+            // `jsonb` has limits that JSON has not, as for the size of numbers.
+            inserted = self.table.insert(batch, Bodies::AsBytes).await;
         }
-        // `jsonb` cannot hold the character zero; such a body is kept as bytes.
-        let bodies: Vec<Option<Cow<'_, str>>> = column(batch, |one| {
-            json_text(one).filter(|text| !text.contains(r"\u0000"))
-        });
-        let bytes = batch
-            .iter()
-            .zip(&bodies)
-            .map(|(one, json)| json.is_none().then_some(&one.event.body[..]));
-        let parameters: [&(dyn ToSql + Sync); 11] = [
-            &self.hub,
-            &self.partition,
-            &column(batch, |one| one.sequence.get().cast_signed()),
-            &column(batch, |one| one.enqueued_at.as_millis().cast_signed()),
-            &column(batch, |one| one.source.name()),
-            &column(batch, |one| one.sender.device.as_str()),
-            &column(batch, |one| {
-                one.sender.module.as_ref().map(|module| module.as_str())
-            }),
-            &column(batch, |one| serde_json::to_string(&Properties(one)).ok()),
-            &column(batch, |one| {
-                serde_json::to_string(&SystemProperties(one)).ok()
-            }),
-            &bodies,
-            &bytes.collect::<Vec<_>>(),
-        ];
-        self.client.execute(&self.insert, &parameters).await
+        let count = match inserted {
+            Ok(count) => count,
+            Err(error) if is_about_a_row(&error) => {
+                return Ok(self
+                    .batches
+                    .settle(batch.len(), Verdict::Refused(reason(&error))));
+            }
+            Err(error) => return Err(self.failure(&error)),
+        };
+        let mut verdicts = self.batches.settle(batch.len(), Verdict::Accepted);
+        if count < batch.len() as u64
+            && let Some(index) = self
+                .table
+                .other_unique_index()
+                .await
+                .map_err(|error| self.failure(&error))?
+        {
+            let stored = self.table.stored(batch).await.map_err(|error| {
+                let mut failure = self.failure(&error);
+                failure.reason += &format!(
+                    "; the index {index} may have passed over rows, and to tell them from repeats the user needs \
+                     SELECT on hub, partition, sequence and enqueued_at"
+                );
+                failure
+            })?;
+            for (verdict, message) in verdicts.iter_mut().zip(batch) {
+                if !stored.contains(&message.sequence) {
+                    *verdict = Verdict::Unfit(format!(
+                        "another row has its key in the unique index {index}"
+                    ));
+                }
+            }
+        }
+        Ok(verdicts)
+    }
+
+    fn failure(&self, error: &Error) -> Failure {
+        let ended = self.ended.borrow().clone().filter(|_| error.is_closed());
+        ended.unwrap_or_else(|| failure(error))
     }
 }
 
@@ -168,48 +128,7 @@ impl Sink for Postgres {
         messages: &'a [RoutedMessage],
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
-        Box::pin(async move {
-            let batch = self.batches.batch(messages);
-            let verdict = match self.insert(batch).await {
-                Ok(_) => Verdict::Accepted,
-                Err(error) if is_about_a_row(&error) => Verdict::Refused(reason(&error)),
-                Err(error) => return Err(failure(&error)),
-            };
-            Ok(self.batches.settle(batch.len(), verdict))
-        })
+        self.meter.reset();
+        Box::pin(self.store(self.batches.batch(messages)))
     }
-}
-
-/// Data exceptions, violated constraints and exceeded limits (PostgreSQL manual, appendix A). A check violation
-/// without a constraint is a missing partition of the table, which its operator can still create.
-fn is_about_a_row(error: &Error) -> bool {
-    error.as_db_error().is_some_and(|error| {
-        let lacks_partition =
-            *error.code() == SqlState::CHECK_VIOLATION && error.constraint().is_none();
-        ["22", "23", "54"]
-            .iter()
-            .any(|class| error.code().code().starts_with(class))
-            && !lacks_partition
-    })
-}
-
-/// Without the detail, which repeats the row.
-fn reason(error: &Error) -> String {
-    match error.as_db_error() {
-        Some(error) => format!("{} (SQLSTATE {})", error.message(), error.code().code()),
-        None => describe(error).replace(
-            "server does not support TLS",
-            "the server has no TLS; ?sslmode=disable does without",
-        ),
-    }
-}
-
-fn failure(error: &Error) -> Failure {
-    let kind = match error.code().map(SqlState::code) {
-        Some("28000" | "28P01" | "42501") => FailureKind::Unauthorized,
-        Some("3D000" | "3F000" | "42P01" | "42703") => FailureKind::NotFound,
-        Some("53300") => FailureKind::Throttled,
-        _ => FailureKind::Transient,
-    };
-    Failure::new(kind, reason(error))
 }

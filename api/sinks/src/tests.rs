@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use roost_actors::sink::Verdict;
 use roost_model::routing::{FailureKind, Message, RoutedMessage, Secret};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, DeviceId, Event, Generation, HubName,
@@ -10,7 +11,11 @@ use roost_model::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::forms::Template;
+use crate::influxdb::line::NoPoint;
+use crate::template::Template;
+
+mod answers;
+mod folders;
 
 fn message(device: &str, properties: &[(&str, &str)], body: &str) -> RoutedMessage {
     let event = Event {
@@ -55,30 +60,48 @@ fn endpoint(members: Value) -> Endpoint {
     serde_json::from_value(members).unwrap()
 }
 
+fn destination(kind: EndpointKind, members: Value) -> Destination {
+    Destination {
+        hub: hub(),
+        partition: PartitionId(0),
+        kind,
+        endpoint: endpoint(members),
+        file_name: "00-00000000000000000007.json".into(),
+    }
+}
+
+/// Sends one message, and gives the failure, whichever step has it.
+async fn failure_of(sinks: &Sinks, to: &Destination, confinement: Option<&Confinement>) -> Failure {
+    let deliver = async {
+        let mut sink = sinks.open(to, confinement).await?;
+        match sink
+            .send(&[message("d", &[], "1")], Timestamp(0))
+            .await?
+            .remove(0)
+        {
+            Verdict::Failed(failure) => Err(failure),
+            _ => sink.finish().await,
+        }
+    };
+    deliver.await.unwrap_err()
+}
+
 #[test]
-fn a_json_line_keeps_digits_and_is_one_line() {
-    let messages = [
-        message("d", &[], "{\r\n\"n\": 12345678901234567890123}"),
-        message("d", &[], "{cut"),
+fn only_half_of_a_surrogate_pair_is_lone() {
+    let sound = [r#""\ud83d\ude00""#, r#""C:\\ud83d""#, r#""\u00e4\n""#];
+    let torn = [
+        r#""ab\ud83d""#,
+        r#""\ude00""#,
+        r#""\ud83d \ude00""#,
+        r#""\\\ud83d""#,
     ];
-    let text = String::from_utf8(files::json_lines(&messages)).unwrap();
-    let lines: Vec<_> = text.lines().collect();
-    assert_eq!(lines.len(), 2);
-    assert!(
-        lines[0].starts_with(
-            r#"{"EnqueuedTimeUtc":"1970-01-01T00:00:01.5000000Z","Properties":{"site":"#
-        )
-    );
-    assert!(
-        lines[0].ends_with(r#""Body":{  "n": 12345678901234567890123}}"#),
-        "{text}"
-    );
-    assert!(lines[1].ends_with(r#""Body":"e2N1dA=="}"#), "{text}");
+    assert!(!sound.into_iter().any(forms::has_lone_surrogate));
+    assert!(torn.into_iter().all(forms::has_lone_surrogate));
 }
 
 #[test]
 fn a_point_has_flat_fields_and_text_stays_text() {
-    let line = |body| influxdb::line("my data", &message("a=b,c", &[], body));
+    let line = |body| influxdb::line::of("my data", &message("a=b,c", &[], body));
     assert_eq!(
         line(r#"{"a b":{"x":[1,null,true]},"s":"\"\\\nevil v=1","time":2.5}"#).unwrap(),
         concat!(
@@ -87,13 +110,20 @@ fn a_point_has_flat_fields_and_text_stays_text() {
         )
     );
     assert!(line("21.5").unwrap().contains(" value=21.5 "));
-    assert_eq!(
-        line("{}"),
-        Err("its body has no number, text or truth value")
-    );
-    assert_eq!(line("warm"), Err("its body is not JSON"));
+    assert_eq!(line("{}"), Err(NoPoint::NoValue));
+    assert_eq!(line("warm"), Err(NoPoint::NotJson));
     let wide = format!(r#"{{"{}":[{}1]}}"#, "n".repeat(2000), "1,".repeat(2000));
-    assert_eq!(line(&wide), Err("its fields take more than 1 MiB"));
+    assert_eq!(line(&wide), Err(NoPoint::TooLong));
+    let named = line(r#"{"deviceId":"probe 7","site":1}"#).unwrap();
+    assert!(
+        named.contains(r#" deviceId_="probe 7",site_=1 "#),
+        "{named}"
+    );
+    let long = line(r#"{"a":[89490200001234567890],"s":"\"89490200001234567890"}"#).unwrap();
+    assert!(
+        long.contains(r#",a.0_text="89490200001234567890",s="\"89490200001234567890" "#),
+        "{long}"
+    );
 }
 
 #[test]
@@ -105,16 +135,14 @@ fn a_device_cannot_pass_for_another_or_command_a_stream() {
         ("a:b", "x"),
         ("lane", "a\r\nb"),
     ];
-    let headers = nats::nats_headers(&hub(), &message("d", &forged, "{}"));
-    let mut lines: Vec<_> = headers
-        .iter()
-        .map(|(name, values)| format!("{name}: {}", values[0]))
-        .collect();
+    let headers = nats::header_block(&hub(), "bus", &message("d", &forged, "{}"));
+    let mut lines: Vec<_> = headers.trim_end().lines().collect();
     lines.sort();
     assert_eq!(
         lines,
         [
-            "Nats-Msg-Id: hub.example/2-3000009",
+            "NATS/1.0",
+            "Nats-Msg-Id: hub.example/2-3000009/bus/1500",
             "content-encoding: utf-8",
             "content-type: application/json",
             "iothub-connection-device-id: d",
@@ -145,8 +173,8 @@ fn an_id_is_one_level_of_a_topic() {
 fn only_one_message_of_a_device_is_under_way() {
     let messages = ["a", "b", "c", "b", "d"].map(|device| message(device, &[], ""));
     assert_eq!(
-        [2, 9].map(|most| batching::of_distinct_senders(&messages, most).len()),
-        [2, 3]
+        [2, 9].map(|most| batching::first_of_each_sender(&messages, most)),
+        [vec![0, 1], vec![0, 1, 2, 4]]
     );
 }
 
@@ -154,14 +182,14 @@ fn only_one_message_of_a_device_is_under_way() {
 fn a_connection_string_of_azure_names_a_link() {
     let text = "Endpoint=sb://ns.example.net/;SharedAccessKeyName=send;SharedAccessKey=a2V5=;EntityPath=alarms";
     let endpoint = endpoint(json!({"connectionString": text}));
-    let target = amqp::Target::of(&endpoint).unwrap();
+    let target = amqp::Settings::parse(&endpoint).unwrap();
     assert_eq!(
-        (target.server.to_string().as_str(), target.is_secure),
+        (target.server.to_string().as_str(), target.tls.is_some()),
         ("ns.example.net:5671", true)
     );
     assert_eq!(
-        (target.address, target.login),
-        ("alarms", Some(("send", Secret::new("a2V5="))))
+        (target.address.as_str(), target.login),
+        ("alarms", Some(("send".into(), Secret::new("a2V5="))))
     );
 }
 
@@ -172,22 +200,22 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
         (
             Http,
             json!({"url": "http://a", "headers": {"a b": "x"}}),
-            "the header a b has a sign",
+            "a b has a character",
         ),
         (
             Http,
             json!({"url": "http://a", "token": "x\n"}),
-            "token has a line break",
+            "no line break",
         ),
         (
             Http,
             json!({"url": "http://a", "signingKey": "whsec_!"}),
-            "no base64",
+            "expected base64",
         ),
         (
             Http,
             json!({"url": "https://a", "caCertificate": "ca.pem"}),
-            "caCertificate holds no certificate",
+            "invalid caCertificate: expected a certificate",
         ),
         (
             Mqtt,
@@ -207,17 +235,17 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
         (
             Kafka,
             json!({"url": "kafka://a", "topic": "t", "username": "u", "mechanism": "GSSAPI"}),
-            "mechanism is PLAIN",
+            "expected PLAIN",
         ),
         (
             Postgresql,
             json!({"url": "postgres://a", "table": "t; DROP TABLE t"}),
-            "table is a name",
+            "invalid table",
         ),
         (
             Postgresql,
             json!({"url": "postgres://a?host=/run", "table": "t"}),
-            "no other parameter",
+            "unknown parameter host",
         ),
         (
             Influxdb,
@@ -232,7 +260,7 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
         (
             Objects,
             json!({"url": "folder://../etc"}),
-            "may have letters",
+            "invalid folder in url",
         ),
         (
             Objects,
@@ -242,7 +270,7 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
         (
             Objects,
             json!({"url": "s3://b", "username": "u", "password": "p", "region": "a@b/"}),
-            "region may have",
+            "invalid region",
         ),
         (
             Objects,
@@ -252,12 +280,12 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
         (
             StorageContainers,
             json!({"containerName": "c", "connectionString": "AccountName=a"}),
-            "has no AccountKey",
+            "needs AccountKey",
         ),
         (
             EventHubs,
             json!({"connectionString": "Endpoint=sb://a/"}),
-            "has no EntityPath",
+            "needs EntityPath",
         ),
     ];
     let sinks = Sinks::new(RoutingConfig::default());
@@ -296,27 +324,55 @@ async fn no_kind_of_endpoint_is_dialled_in_a_denied_network() {
         } else {
             format!("{scheme}://{server}")
         };
-        let to = Destination {
-            hub: hub(),
-            partition: PartitionId(0),
-            kind,
-            endpoint: endpoint(
-                json!({"url": url, "serviceUrl": format!("http://{server}"), "address": "a", "username": "u", "password": "p"}),
-            ),
-            file_name: "file".into(),
+        let mut members = json!({"url": url, "serviceUrl": format!("http://{server}"), "username": "u", "password": "p"});
+        for member in ["address", "topic", "subject", "table"] {
+            members[member] = json!("a");
+        }
+        if kind == Influxdb {
+            members["url"] = json!(format!("{url}/write"));
+        }
+        let to = destination(kind, members);
+        let further_hub = Confinement {
+            is_enforced: true,
+            ..Confinement::default()
         };
-        let deliver = async {
-            let mut sink = sinks.connect(&to).await?;
-            sink.send(&[message("d", &[], "1")], Timestamp(0)).await?;
-            sink.finish().await
-        };
-        let failure = deliver.await.unwrap_err();
-        assert!(
-            failure.reason.contains("routing.denied_networks"),
-            "{kind:?} {host}: {failure}"
-        );
-        assert_ne!(failure.kind, FailureKind::Timeout);
+        for (sinks, confinement) in [
+            (&sinks, None),
+            (&Sinks::new(RoutingConfig::default()), Some(&further_hub)),
+        ] {
+            let failure = failure_of(sinks, &to, confinement).await;
+            assert!(
+                failure.reason.contains("routing.denied_networks"),
+                "{kind:?} {host}: {failure}"
+            );
+            assert_ne!(failure.kind, FailureKind::Timeout);
+        }
     }
     assert!(listener.accept().is_err());
     assert_eq!(RoutingConfig::default().denied_networks.len(), 3);
+}
+
+#[tokio::test]
+async fn a_further_hub_is_kept_from_the_nodes_unless_it_is_older_or_the_operator_has_a_list() {
+    let confinement = |is_enforced| Confinement {
+        nodes: vec!["192.0.2.7:9700".into()],
+        is_enforced,
+        ..Confinement::default()
+    };
+    let own_list = RoutingConfig {
+        denied_networks: Vec::new(),
+        folder: None,
+    };
+    let usual = RoutingConfig::default();
+    for address in ["127.0.0.2", "0.0.0.0", "::", "192.0.2.7"] {
+        let permits = async |config, is_enforced| {
+            let dialer = Dialer::new(config, Some(&confinement(is_enforced))).await;
+            dialer.permit(address.parse().unwrap()).is_ok()
+        };
+        assert!(
+            !permits(&usual, true).await && permits(&usual, false).await,
+            "{address}"
+        );
+        assert!(permits(&own_list, true).await, "{address}");
+    }
 }

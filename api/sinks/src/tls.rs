@@ -1,5 +1,7 @@
 //! TLS to an endpoint: its own authority or the machine's, and a client certificate if it has one.
 
+mod given;
+
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
@@ -8,10 +10,12 @@ use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::dial::{Dialer, Server};
-use crate::failure::misconfigured;
+use crate::invalid::{InvalidSetting, invalid};
+use given::GivenCertificates;
 
 /// Read once, when the first endpoint needs them.
 static MACHINE_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
@@ -25,73 +29,102 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Debug + Send + Unpin> Stream for S {}
 
-pub(crate) fn check(endpoint: &Endpoint) -> Result<(), String> {
+/// An endpoint's trust and its own certificate.
+#[derive(Debug, Clone)]
+pub(crate) struct Tls(Arc<ClientConfig>);
+
+pub(crate) fn check(endpoint: &Endpoint) -> Result<(), InvalidSetting> {
     if endpoint.ca_certificate.is_none() && endpoint.client_certificate.is_none() {
         return Ok(());
     }
     let url = endpoint.url.as_deref().unwrap_or_default();
     let plain = ["http", "kafka", "mqtt", "amqp", "nats", "folder"];
     match url.split_once("://") {
-        Some((scheme, _)) if plain.contains(&scheme) => Err(format!(
-            "certificates have no use with {scheme}://, which has no TLS"
+        Some((scheme, _)) if plain.contains(&scheme) => Err(invalid(
+            "url",
+            format!("certificates have no use with {scheme}://, which has no TLS"),
         )),
-        _ => client_config(endpoint).map(drop),
+        _ => Tls::parse(endpoint).map(drop),
     }
 }
 
-pub(crate) fn client_config(endpoint: &Endpoint) -> Result<ClientConfig, String> {
-    let roots = match &endpoint.ca_certificate {
-        None => Arc::clone(&MACHINE_ROOTS),
-        Some(pem) => {
-            let mut roots = RootCertStore::empty();
-            for certificate in certificates("caCertificate", pem)? {
-                roots
-                    .add(certificate)
-                    .map_err(|error| format!("caCertificate: {error}"))?;
-            }
-            Arc::new(roots)
-        }
-    };
-    let builder =
-        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+impl Tls {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots);
-    let (Some(chain), Some(key)) = (&endpoint.client_certificate, &endpoint.client_key) else {
-        return Ok(builder.with_no_client_auth());
-    };
-    let key = PrivateKeyDer::from_pem_slice(key.expose().as_bytes());
-    let key = key.map_err(|_| "clientKey holds no unencrypted private key in PEM")?;
-    builder
-        .with_client_auth_cert(certificates("clientCertificate", chain)?, key)
-        .map_err(|error| format!("clientCertificate and clientKey: {error}"))
+            .map_err(|error| invalid("url", error))?;
+        let builder = match &endpoint.ca_certificate {
+            None => builder.with_root_certificates(Arc::clone(&MACHINE_ROOTS)),
+            Some(pem) => {
+                let verifier =
+                    GivenCertificates::new(certificates("caCertificate", pem)?, provider)?;
+                builder
+                    .dangerous()
+                    .with_custom_certificate_verifier(Arc::new(verifier))
+            }
+        };
+        let (Some(chain), Some(key)) = (&endpoint.client_certificate, &endpoint.client_key) else {
+            return Ok(Self(Arc::new(builder.with_no_client_auth())));
+        };
+        let key = PrivateKeyDer::from_pem_slice(key.expose().as_bytes());
+        let key =
+            key.map_err(|_| invalid("clientKey", "expected an unencrypted private key in PEM"))?;
+        let config = builder.with_client_auth_cert(certificates("clientCertificate", chain)?, key);
+        let config = config.map_err(|error| invalid("clientCertificate and clientKey", error))?;
+        Ok(Self(Arc::new(config)))
+    }
+
+    /// None unless `is_secure`.
+    pub(crate) fn parse_if(
+        is_secure: bool,
+        endpoint: &Endpoint,
+    ) -> Result<Option<Self>, InvalidSetting> {
+        is_secure.then(|| Self::parse(endpoint)).transpose()
+    }
+
+    pub(crate) fn config(&self) -> ClientConfig {
+        ClientConfig::clone(&self.0)
+    }
+
+    pub(crate) async fn handshake(
+        &self,
+        server: &Server,
+        stream: TcpStream,
+    ) -> Result<Box<dyn Stream>, Failure> {
+        let name =
+            ServerName::try_from(server.host.clone()).map_err(|error| invalid("url", error))?;
+        match TlsConnector::from(Arc::clone(&self.0))
+            .connect(name, stream)
+            .await
+        {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(Failure::new(
+                FailureKind::Transient,
+                format!("TLS with {server}: {error}"),
+            )),
+        }
+    }
 }
 
-fn certificates(member: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+fn certificates(
+    field: &'static str,
+    pem: &str,
+) -> Result<Vec<CertificateDer<'static>>, InvalidSetting> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     let found = found.ok().filter(|found| !found.is_empty());
-    found.ok_or_else(|| format!("{member} holds no certificate in PEM"))
+    found.ok_or_else(|| invalid(field, "expected a certificate in PEM"))
 }
 
-/// Dials a server, with TLS if `is_secure`.
+/// Dials a server, with or without TLS.
 pub(crate) async fn open(
     dialer: &Dialer,
     server: &Server,
-    is_secure: bool,
-    endpoint: &Endpoint,
+    tls: Option<&Tls>,
 ) -> Result<Box<dyn Stream>, Failure> {
     let stream = dialer.connect(server).await?;
-    if !is_secure {
-        return Ok(Box::new(stream));
-    }
-    let connector = TlsConnector::from(Arc::new(client_config(endpoint).map_err(misconfigured)?));
-    let name = ServerName::try_from(server.host.clone())
-        .map_err(|error| misconfigured(error.to_string()))?;
-    match connector.connect(name, stream).await {
-        Ok(stream) => Ok(Box::new(stream)),
-        Err(error) => Err(Failure::new(
-            FailureKind::Transient,
-            format!("TLS with {server}: {error}"),
-        )),
+    match tls {
+        Some(tls) => tls.handshake(server, stream).await,
+        None => Ok(Box::new(stream)),
     }
 }

@@ -1,22 +1,25 @@
 //! Webhooks: CloudEvents 1.0 in the structured or batched mode of its HTTP binding, signed as Standard Webhooks 1.0.
 
+use std::borrow::Cow;
+
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use futures::future::{BoxFuture, join_all};
 use reqwest::Client;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use ring::hmac;
+use ring::{digest, hmac};
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Endpoint, Failure, RoutedMessage};
-use roost_model::{MessageSource, Timestamp};
-use serde::Serialize;
+use roost_model::{HubName, MessageSource, Timestamp};
+use serde::{Serialize, Serializer};
 use url::Url;
 
-use crate::batching::{Halving, of_distinct_senders};
-use crate::dial::{Dialer, first_url};
-use crate::failure::misconfigured;
-use crate::forms::{Body, Properties, SystemProperties, global_id, write_json};
-use crate::http;
+use crate::batching::{Halving, first_of_each_sender, spread};
+use crate::dial::Dialer;
+use crate::forms::{Body, Properties, global_id, write_json};
+use crate::http::{self, Credentials};
+use crate::invalid::{InvalidSetting, first_url, invalid};
+use crate::tls::Tls;
 
 const MAX_BATCH_SIZE: u32 = 5000;
 /// Requests of one lane at a time, when each has one event.
@@ -27,16 +30,42 @@ const OWN_HEADERS: [&str; 4] = [
     "content-length",
     "transfer-encoding",
 ];
+/// Source: IoT Hub developer guide, "Create and read IoT Hub messages", system property names by endpoint.
+const EVENT_GRID_NAMES: [(&str, &str); 10] = [
+    ("connectionDeviceId", "iothub-connection-device-id"),
+    ("connectionModuleId", "iothub-connection-module-id"),
+    ("connectionAuthMethod", "iothub-connection-auth-method"),
+    (
+        "connectionDeviceGenerationId",
+        "iothub-connection-auth-generation-id",
+    ),
+    ("enqueuedTime", "iothub-enqueuedtime"),
+    ("contentType", "iothub-content-type"),
+    ("contentEncoding", "iothub-content-encoding"),
+    ("messageId", "message-id"),
+    ("correlationId", "correlation-id"),
+    ("userId", "user-id"),
+];
+
+pub(crate) struct Settings {
+    url: Url,
+    tls: Tls,
+    credentials: Credentials,
+    headers: HeaderMap,
+    key: Option<Box<hmac::Key>>,
+    /// None sends each event by itself.
+    batch_size: Option<u32>,
+}
 
 struct Webhook {
-    to: Destination,
+    settings: Settings,
+    hub: HubName,
     client: Client,
-    url: Url,
-    headers: HeaderMap,
-    key: Option<hmac::Key>,
-    /// None sends each event by itself.
     batches: Option<Halving>,
 }
+
+/// Under the names of conditions and files, and under those of Event Grid.
+struct SystemProperties<'m>(&'m RoutedMessage);
 
 /// Telemetry has the type and data that Event Grid gives it.
 #[derive(Serialize)]
@@ -59,63 +88,91 @@ struct Data<'m> {
     body: Body<'m>,
 }
 
-pub(crate) fn check(endpoint: &Endpoint) -> Result<(), String> {
-    if endpoint
-        .max_batch_size
-        .is_some_and(|size| !(1..=MAX_BATCH_SIZE).contains(&size))
-    {
-        return Err(format!("maxBatchSize is 1 to {MAX_BATCH_SIZE}"));
+impl Serialize for SystemProperties<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let both = self.0.system_properties().flat_map(|(name, value)| {
+            let other = EVENT_GRID_NAMES.iter().find(|(own, _)| *own == name);
+            let other = other.map(|(_, other)| (*other, value.clone()));
+            std::iter::once((name, value)).chain(other)
+        });
+        to.collect_map(both.chain([("iothub-message-source", Cow::from(self.0.source.name()))]))
     }
-    http::check_credentials(endpoint)?;
-    headers(endpoint).and(signing_key(endpoint)).map(drop)
 }
 
-pub(crate) fn connect(to: &Destination, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
-    let endpoint = &to.endpoint;
-    let url = first_url(endpoint).map_err(misconfigured)?;
-    let batch_size = endpoint.max_batch_size.filter(|size| *size > 1);
-    Ok(Box::new(Webhook {
-        to: to.clone(),
-        client: http::client(&url, endpoint, dialer)?,
-        url,
-        headers: headers(endpoint).map_err(misconfigured)?,
-        key: signing_key(endpoint).map_err(misconfigured)?,
-        batches: batch_size.map(|size| Halving::new(size as usize)),
-    }))
-}
-
-fn headers(endpoint: &Endpoint) -> Result<HeaderMap, String> {
-    let given = endpoint.headers.iter().flatten();
-    given
-        .map(|(name, value)| {
-            match (
-                HeaderName::try_from(name),
-                HeaderValue::try_from(value.expose()),
-            ) {
-                (Ok(name), _) if OWN_HEADERS.contains(&name.as_str()) => {
-                    Err(format!("the hub sets the header {name} itself"))
-                }
-                (Ok(name), Ok(value)) => Ok((name, value)),
-                _ => Err(format!(
-                    "the header {name:.64} has a sign that HTTP does not allow"
-                )),
-            }
+impl Settings {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
+        let batch_size = endpoint.max_batch_size;
+        if batch_size.is_some_and(|size| !(1..=MAX_BATCH_SIZE).contains(&size)) {
+            return Err(invalid(
+                "maxBatchSize",
+                format!("must be 1 to {MAX_BATCH_SIZE}"),
+            ));
+        }
+        Ok(Self {
+            url: first_url(endpoint)?,
+            tls: Tls::parse(endpoint)?,
+            credentials: Credentials::parse(endpoint)?,
+            headers: headers(endpoint)?,
+            key: signing_key(endpoint)?.map(Box::new),
+            batch_size: batch_size.filter(|size| *size > 1),
         })
-        .collect()
+    }
+
+    pub(crate) fn connect(
+        self,
+        to: &Destination,
+        dialer: &Dialer,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        Ok(Box::new(Webhook {
+            hub: to.hub.clone(),
+            client: http::client(&self.url, &self.tls, dialer)?,
+            batches: self.batch_size.map(|size| Halving::new(size as usize)),
+            settings: self,
+        }))
+    }
+}
+
+fn headers(endpoint: &Endpoint) -> Result<HeaderMap, InvalidSetting> {
+    let given = endpoint.headers.iter().flatten();
+    let parsed = given.map(|(name, value)| {
+        match (
+            HeaderName::try_from(name),
+            HeaderValue::try_from(value.expose()),
+        ) {
+            (Ok(name), _) if OWN_HEADERS.contains(&name.as_str()) => {
+                Err(invalid("headers", format!("the hub sets {name} itself")))
+            }
+            (Ok(name), Ok(value)) => Ok((name, value)),
+            _ => Err(invalid(
+                "headers",
+                format!("{name:.64} has a character that HTTP does not allow"),
+            )),
+        }
+    });
+    parsed.collect()
 }
 
 /// `whsec_` and base64, or any other text as it is.
-fn signing_key(endpoint: &Endpoint) -> Result<Option<hmac::Key>, String> {
+fn signing_key(endpoint: &Endpoint) -> Result<Option<hmac::Key>, InvalidSetting> {
     let Some(text) = endpoint.signing_key.as_ref().map(|key| key.expose()) else {
         return Ok(None);
     };
     let bytes = match text.strip_prefix("whsec_") {
         Some(encoded) => STANDARD
             .decode(encoded)
-            .map_err(|_| "signingKey has no base64 behind whsec_")?,
+            .map_err(|_| invalid("signingKey", "expected base64 after whsec_"))?,
         None => text.into(),
     };
     Ok(Some(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))
+}
+
+/// Tells apart batches that begin alike and are equally long, as those of two endpoints can.
+fn fingerprint(messages: &[RoutedMessage]) -> String {
+    let mut all = digest::Context::new(&digest::SHA256);
+    for message in messages {
+        all.update(&message.sequence.get().to_be_bytes());
+    }
+    URL_SAFE_NO_PAD.encode(&all.finish().as_ref()[..9])
 }
 
 impl Webhook {
@@ -124,7 +181,7 @@ impl Webhook {
         CloudEvent {
             specversion: "1.0",
             id: message.id(),
-            source: format!("//{}", self.to.hub),
+            source: format!("//{}", self.hub),
             r#type: match message.source {
                 MessageSource::Telemetry => "Microsoft.Devices.DeviceTelemetry".to_owned(),
                 other => format!("Roost.{}", other.name()),
@@ -148,16 +205,16 @@ impl Webhook {
         &self,
         messages: &[RoutedMessage],
         now: Timestamp,
-    ) -> impl Future<Output = Result<Verdict, Failure>> + use<> {
+    ) -> impl Future<Output = Verdict> + use<> {
         let events: Vec<_> = messages.iter().map(|message| self.event(message)).collect();
         // The specification keeps the dot for its signed content.
         let (mut body, mut id) = (
             Vec::new(),
-            global_id(&self.to.hub, &messages[0]).replace('.', "_"),
+            global_id(&self.hub, &messages[0]).replace('.', "_"),
         );
         let content_type = if self.batches.is_some() {
             write_json(&mut body, &events);
-            id += &format!("+{}", messages.len());
+            id += &format!("+{}+{}", messages.len(), fingerprint(messages));
             "application/cloudevents-batch+json; charset=utf-8"
         } else {
             write_json(&mut body, &events[0]);
@@ -165,11 +222,14 @@ impl Webhook {
         };
         let request = self
             .client
-            .post(self.url.clone())
+            .post(self.settings.url.clone())
             .header(CONTENT_TYPE, content_type);
-        let mut request =
-            http::authorize(request, &self.to.endpoint, "Bearer").headers(self.headers.clone());
-        if let Some(key) = &self.key {
+        let mut request = self
+            .settings
+            .credentials
+            .authorize(request, "Bearer")
+            .headers(self.settings.headers.clone());
+        if let Some(key) = &self.settings.key {
             let mut signature = hmac::Context::with_key(key);
             signature.update(format!("{id}.{}.", now.as_secs()).as_bytes());
             signature.update(&body);
@@ -181,7 +241,7 @@ impl Webhook {
                     format!("v1,{}", STANDARD.encode(signature.sign())),
                 );
         }
-        http::post(request.body(body))
+        http::post(request.body(body), |status| status.is_success(), now)
     }
 }
 
@@ -191,23 +251,20 @@ impl Sink for Webhook {
         messages: &'a [RoutedMessage],
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
-        let batch = self.batches.as_ref().map(|batches| batches.batch(messages));
-        let requests: Vec<_> = match batch {
-            Some(batch) => vec![self.post(batch, now)],
-            None => of_distinct_senders(messages, CONCURRENCY)
-                .chunks(1)
-                .map(|one| self.post(one, now))
-                .collect(),
-        };
         Box::pin(async move {
-            let mut verdicts = join_all(requests)
-                .await
-                .into_iter()
-                .collect::<Result<Vec<_>, _>>()?;
-            Ok(match batch.zip(self.batches.as_mut()) {
-                Some((batch, batches)) => batches.settle(batch.len(), verdicts.remove(0)),
-                None => verdicts,
-            })
+            let Some(batch) = self.batches.as_ref().map(|batches| batches.batch(messages)) else {
+                let places = first_of_each_sender(messages, CONCURRENCY);
+                let requests = places
+                    .iter()
+                    .map(|place| self.post(&messages[*place..=*place], now));
+                return Ok(spread(&places, join_all(requests).await));
+            };
+            let verdict = self.post(batch, now).await;
+            let settled = self
+                .batches
+                .as_mut()
+                .map(|batches| batches.settle(batch.len(), verdict));
+            Ok(settled.unwrap_or_default())
         })
     }
 }

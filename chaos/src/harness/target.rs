@@ -47,6 +47,9 @@ pub struct TargetFault {
     pub change: BTreeMap<String, Value>,
     pub error: String,
     pub reason: String,
+    /// The large messages that are dead-lettered all the same, because the server has told its limit.
+    #[serde(default, rename = "setAside")]
+    pub set_aside: u64,
 }
 
 /// A message as the target has it.
@@ -170,6 +173,14 @@ impl Target {
     /// It cannot be read.
     pub async fn read(&mut self) -> anyhow::Result<Vec<Arrival>> {
         self.ask("read").await
+    }
+
+    /// Calls a method of its class in `chaos/targets`, as in `sql SELECT 1`.
+    ///
+    /// # Errors
+    /// The method fails.
+    pub async fn call(&mut self, line: &str) -> anyhow::Result<Value> {
+        self.ask(line).await
     }
 
     /// Ends it and waits for that.

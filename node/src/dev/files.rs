@@ -7,7 +7,7 @@ use roost_actors::Timings;
 use roost_amqp::AmqpConfig;
 use roost_cluster::transport::tcp::CertificatePaths;
 use roost_cluster::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig};
-use roost_edge::{ProxyConfig, TlsSettings};
+use roost_edge::{Network, ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
 use roost_model::{ByteSize, HubName, Level, Limits};
 use roost_mqtt::MqttConfig;
@@ -102,10 +102,7 @@ pub(super) fn prepare(
             },
             proxy: ProxyConfig::default(),
             addresses: Default::default(),
-            routing: RoutingConfig {
-                folder: Some(routed.clone()),
-                ..RoutingConfig::default()
-            },
+            routing: routing(&routed),
             sessions: Timings::default(),
             limits: Limits::default(),
             log: LogConfig::default(),
@@ -180,6 +177,17 @@ fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
     names
 }
 
+/// A list of denied networks other than the default lets every hub reach a server on this machine.
+fn routing(folder: &Path) -> RoutingConfig {
+    let mut config = RoutingConfig::default();
+    config
+        .denied_networks
+        .extend("0.0.0.0/8".parse::<Network>());
+    RoutingConfig {
+        folder: Some(folder.to_owned()),
+        ..config
+    }
+}
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;

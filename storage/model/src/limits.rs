@@ -169,6 +169,8 @@ pub const MAX_CONDITION_BYTES: usize = 4096;
 pub const MAX_CONDITION_DEPTH: usize = 32;
 /// A text that a condition puts together; a longer one is undefined.
 pub const MAX_CONDITION_TEXT_BYTES: usize = 256 * 1024;
+/// All texts that one condition reads and makes for one message; past it the condition is undefined.
+pub const MAX_CONDITION_WORK_BYTES: usize = 4 * 1024 * 1024;
 /// Messages that were set aside and are listed, for each endpoint and partition.
 pub const MAX_SET_ASIDE: usize = 50;
 /// The reason for which an endpoint has failed or refused a message; more is cut off.

@@ -6,10 +6,13 @@
 //!                                                   Record ──► Message
 //! ```
 
+mod body;
 mod condition;
 mod document;
 mod endpoint;
+mod intent;
 mod lane;
+mod lenient;
 mod message;
 mod revise;
 mod route;
@@ -17,6 +20,7 @@ mod sample;
 mod secret;
 mod selector;
 
+pub use body::UnreadableBody;
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
 pub use document::{Endpoints, InvalidRouting, Routing};
 pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointKind, FileSettings};

@@ -1,19 +1,22 @@
 //! Routes: their document and commands, and delivery to real servers.
 
+mod archive;
 mod commands;
 mod document;
 mod endpoints;
+mod refusals;
 mod retention;
 mod sizes;
+mod throttling;
 mod undefined;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use reqwest::Method;
-use roost_chaos::harness::{Patience, until};
+use roost_chaos::harness::{Patience, Target, until};
 use roost_mqtt::client::{Client, QoS};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::fixture::{OwnHub, TestDevice};
 
@@ -28,6 +31,66 @@ async fn hub(name: &str, last: u8) -> OwnHub {
     let hub = OwnHub::start(name, last, 1, &settings).await;
     fs::create_dir_all(hub.folder().join("routed")).unwrap();
     hub
+}
+
+/// Starts a server beside the hub's node.
+async fn target(hub: &OwnHub, name: &str) -> Target {
+    let started = Target::start(name, &hub.node(1).address.to_string(), hub.folder()).await;
+    started.unwrap().unwrap_or_else(|program| {
+        panic!("{program} is missing; scripts/setup.sh servers installs it")
+    })
+}
+
+/// Whether `make test-endpoints` runs the tests, with the servers that Debian lacks.
+fn has_all_servers() -> bool {
+    std::env::var("ROOST_TARGETS").is_ok_and(|chosen| chosen == "all")
+}
+
+/// Routes everything to each target, as the endpoint of its name.
+async fn route_all_to(hub: &OwnHub, targets: &[&Target]) {
+    let mut document = json!({});
+    for target in targets {
+        target.add_to(&mut document, &target.name, "true")["startAt"] = json!("earliest");
+    }
+    hub.call(Method::PUT, "/admin/routing", Some(&document))
+        .await;
+}
+
+/// A body `{"n": …}` for each number.
+fn numbered(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
+    numbers
+        .into_iter()
+        .map(|n| json!({"n": n}).to_string())
+        .collect()
+}
+
+/// The `n` of everything that has arrived, in the target's order.
+async fn numbers_at(target: &mut Target) -> Vec<u64> {
+    let arrivals = target.read().await.unwrap();
+    let bodies = arrivals
+        .iter()
+        .map(|one| serde_json::from_str::<Value>(&one.body).unwrap());
+    bodies.map(|body| body["n"].as_u64().unwrap()).collect()
+}
+
+async fn until_caught_up(hub: &OwnHub, endpoint: &str) -> Value {
+    until_health(hub, endpoint, |health| sum(health, "backlog") == 0).await
+}
+
+/// Replaces the node's data by a backup, and starts it again.
+async fn restore(hub: &mut OwnHub, backup: &Path) {
+    hub.kill(1);
+    fs::remove_dir_all(hub.folder().join("node-1")).unwrap();
+    let config = hub.folder().join("node-1.toml");
+    let restore = [
+        "restore",
+        backup.to_str().unwrap(),
+        "--config",
+        config.to_str().unwrap(),
+    ];
+    hub.operator(1).run_locally(&restore).await.unwrap();
+    hub.start_again(1);
+    hub.until_ready().await;
 }
 
 /// Sends bodies that are declared to be JSON, and waits for each acknowledgement.

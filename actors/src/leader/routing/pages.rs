@@ -16,6 +16,8 @@ use crate::leader::Leadership;
 /// A page ends with the batch that reaches one of these.
 const PAGE_EVENTS: usize = 4096;
 const PAGE_BYTES: usize = 512 << 10;
+/// A selection ends with the message that reaches it. Enrichments can make it much larger than its page.
+const SELECTION_BYTES: usize = 1 << 20;
 /// Twins that are kept while one page is evaluated.
 const CACHED_TWINS: usize = 64;
 
@@ -31,18 +33,10 @@ pub(super) struct Page {
 #[derive(Debug, Default)]
 pub(super) struct Selection {
     pub(super) covers: Range<SequenceNumber>,
-    messages: Vec<RoutedMessage>,
+    pub(super) messages: Vec<RoutedMessage>,
     /// How often a condition was undefined, and the first route and message of which that is so.
     pub(super) undefined: u64,
     pub(super) first_undefined: Option<(String, String)>,
-}
-
-impl Selection {
-    /// Its messages in their order, each one of more than `limit` bytes by itself.
-    pub(super) fn runs(&self, limit: usize) -> Vec<&[RoutedMessage]> {
-        let fit = |one: &RoutedMessage, next: &RoutedMessage| one.size().max(next.size()) <= limit;
-        self.messages.chunk_by(fit).collect()
-    }
 }
 
 /// Selects from the first page of `wanted`. Undefined conditions count from `counted_to` on.
@@ -107,6 +101,7 @@ impl Page {
             ..Selection::default()
         };
         let (reads_twin, mut twins) = (selector.reads_twin(), HashMap::new());
+        let mut bytes = 0;
         for message in self
             .messages
             .iter()
@@ -130,7 +125,12 @@ impl Page {
                         .get_or_insert_with(|| (route.to_owned(), message.id()));
                 }
             });
+            bytes += selected.as_ref().map_or(0, RoutedMessage::size);
             selection.messages.extend(selected);
+            if bytes >= SELECTION_BYTES {
+                selection.covers.end = message.sequence.next();
+                break;
+            }
         }
         Ok(selection)
     }

@@ -9,6 +9,7 @@ use roost_partition::StoredLane;
 use tokio::sync::Notify;
 
 use super::pages::Page;
+use super::peers::PeerCache;
 
 #[derive(Debug, Default)]
 pub(in crate::leader) struct LaneTable {
@@ -17,6 +18,7 @@ pub(in crate::leader) struct LaneTable {
     changed: Notify,
     /// The last page that was read near the stream's end, for the other lanes that stand there.
     pub(super) newest_page: tokio::sync::Mutex<Option<Arc<Page>>>,
+    pub(super) peers: PeerCache,
 }
 
 impl LaneTable {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roost_actors::{HubClient, ReadFrom};
 use roost_model::routing::{
-    Message, Place, Route, RouteSource, Sample, Subject, Truth, twin_for_conditions,
+    Message, Place, Route, RouteSource, Sample, Truth, twin_for_conditions,
 };
 use roost_model::{ErrorCode, MessageSource, PartitionId, SequenceNumber};
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,7 @@ use super::routing::RouteSchema;
 use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
+use crate::offload;
 use crate::respond::{self, Answer};
 
 #[derive(Deserialize, ToSchema)]
@@ -72,7 +73,7 @@ struct TestResult {
     message: Option<TestMessage>,
     /// Why `$body` is undefined for this message.
     #[serde(skip_serializing_if = "Option::is_none")]
-    note: Option<&'static str>,
+    note: Option<String>,
 }
 
 /// A message to try conditions on.
@@ -95,16 +96,20 @@ pub(crate) async fn one(mut call: Call) -> Answer {
         .ok_or_else(|| ApiError::missing("`route` is missing"))?;
     request.routing_source = Some(route.source);
     let (trial, twin) = Trial::of(request, call.hub()).await?;
+    respond::long_document(usize::MAX, move || Ok(try_one(&route, &trial, &twin))).await
+}
+
+fn try_one(route: &Route, trial: &Trial, twin: &Json) -> TestResult {
     let details = route.compile().err().map(|error| {
         let location = BTreeMap::<_, Place>::from([("start", error.start), ("end", error.end)]);
         let error = serde_json::json!({"message": error.message, "severity": "error", "location": location});
         serde_json::json!({"compilationErrors": [error]})
     });
-    respond::document(&TestResult {
-        result: Some(trial.evaluate(&route, &twin)),
+    TestResult {
+        result: Some(trial.evaluate(route, twin)),
         details,
         ..trial.describe()
-    })
+    }
 }
 
 /// Tries all enabled routes of the hub. Roost's own.
@@ -151,11 +156,16 @@ impl Trial {
     async fn of(request: TestRequest, hub: &HubClient) -> Result<(Self, Json), ApiError> {
         let Some(event) = request.event else {
             let message = request.message.unwrap_or_default();
-            let sample = Sample::new(
-                &message.body.unwrap_or_default(),
-                message.app_properties.unwrap_or_default(),
-                message.system_properties.unwrap_or_default(),
-            );
+            let body = message.body.unwrap_or_default();
+            let sample = offload::run(body.len(), move || {
+                let (application, system) = (message.app_properties, message.system_properties);
+                Ok(Sample::new(
+                    &body,
+                    application.unwrap_or_default(),
+                    system.unwrap_or_default(),
+                ))
+            });
+            let sample = sample.await?;
             let source = request.routing_source.unwrap_or_default().events();
             return Ok((
                 Self::MadeUp(sample, source),
@@ -205,9 +215,9 @@ impl Trial {
     }
 
     fn describe(&self) -> TestResult {
-        let (body, stored) = match self {
-            Self::MadeUp(sample, _) => (sample.json_body(), None),
-            Self::Stored(message) => (message.json_body(), Some(message)),
+        let (fault, stored) = match self {
+            Self::MadeUp(sample, _) => (sample.body_fault(), None),
+            Self::Stored(message) => (message.body_fault(), Some(message)),
         };
         let message = stored.map(|message| {
             let own = message.event.properties.iter();
@@ -225,11 +235,10 @@ impl Trial {
                 ),
             }
         });
-        let note = "$body needs a JSON object, the content type application/json and the content encoding utf-8, utf-16 or utf-32";
         TestResult {
             event: stored.map(|message| message.id()),
             message,
-            note: (!body.is_some_and(Json::is_object)).then_some(note),
+            note: fault.map(|fault| fault.to_string()),
             ..TestResult::default()
         }
     }

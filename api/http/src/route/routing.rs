@@ -9,6 +9,7 @@ use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::headers::if_match;
+use crate::offload;
 use crate::respond::{self, Answer};
 
 /// IoT Hub's `properties.routing`. Secrets are read as `****`, and `****` leaves them unchanged.
@@ -80,12 +81,35 @@ pub(crate) async fn get(call: Call) -> Answer {
 pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let document: Routing = call.json().await?;
+    let hub = call.hub().clone();
+    let before = hub.routing();
     let routes = document.all_routes().filter(|route| route.is_enabled);
     let routes: Vec<_> = routes
         .map(|route| format!("{} to {}", route.name, route.endpoint_names.join(",")))
         .collect();
     Record::set_details(&call.request, &routes.join("; "));
-    routing_response(&*call.hub().set_routing(document, precondition).await?)
+    // Conditions and certificates are parsed, which takes its time for a hundred of each.
+    let save = async move {
+        let saved = hub.set_routing(document, precondition).await?;
+        Ok((new_servers(&saved.document, &before.document), saved))
+    };
+    let (servers, saved) = offload::wait(usize::MAX, save).await?;
+    Record::set_details(&call.request, &[servers, routes].concat().join("; "));
+    routing_response(&saved)
+}
+
+/// For the audit log: the servers of new endpoints, and of those whose servers have changed.
+fn new_servers(document: &Routing, before: &Routing) -> Vec<String> {
+    let all = document.endpoints.iter().filter_map(|(_, endpoint)| {
+        let before = before
+            .endpoints
+            .named(&endpoint.name)
+            .map(|(_, old)| old.servers());
+        let servers = endpoint.servers();
+        let is_new = !servers.is_empty() && before.as_ref() != Some(&servers);
+        is_new.then(|| format!("{} at {}", endpoint.name, Vec::from_iter(servers).join(",")))
+    });
+    all.collect()
 }
 
 fn routing_response(routing: &HubRouting) -> Answer {

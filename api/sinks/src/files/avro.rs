@@ -19,12 +19,18 @@ const SCHEMA: &str = concat!(
 );
 /// The place of `bytes` in the body's union.
 const BYTES_BRANCH: usize = 1;
+/// A block ends with the record that reaches it.
+const BLOCK_BYTES: usize = 256 << 10;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Container {
     /// Made of the file's name and not drawn, so that every leader writes the same bytes.
     sync_marker: [u8; 16],
     deflates: bool,
+    has_header: bool,
+    /// The open block, and the number of its records.
+    records: Vec<u8>,
+    count: usize,
 }
 
 impl Container {
@@ -34,40 +40,52 @@ impl Container {
         Self {
             sync_marker,
             deflates,
+            has_header: false,
+            records: Vec::new(),
+            count: 0,
         }
     }
 
-    pub(super) fn header(&self) -> Vec<u8> {
-        let codec = if self.deflates { "deflate" } else { "null" };
-        let mut out = MAGIC.to_vec();
-        put_map(
-            &mut out,
-            [("avro.schema", SCHEMA), ("avro.codec", codec)].into_iter(),
-        );
-        out.extend(self.sync_marker);
-        out
+    /// Adds a record, and writes the block if that fills it.
+    pub(super) fn push(&mut self, message: &RoutedMessage, out: &mut Vec<u8>) {
+        let records = &mut self.records;
+        put_bytes(records, message.enqueued_at.to_iso().as_bytes());
+        put_map(records, message.properties());
+        put_map(records, message.system_properties());
+        put_count(records, BYTES_BRANCH);
+        put_bytes(records, &message.event.body);
+        self.count += 1;
+        if records.len() >= BLOCK_BYTES {
+            self.end_block(out);
+        }
     }
 
-    pub(super) fn block(&self, messages: &[RoutedMessage]) -> Vec<u8> {
-        let mut records = Vec::new();
-        for message in messages {
-            put_bytes(&mut records, message.enqueued_at.to_iso().as_bytes());
-            put_map(&mut records, message.properties());
-            put_map(&mut records, message.system_properties());
-            put_count(&mut records, BYTES_BRANCH);
-            put_bytes(&mut records, &message.event.body);
+    /// Writes the open block, and the header before the first one.
+    pub(super) fn end_block(&mut self, out: &mut Vec<u8>) {
+        if !std::mem::replace(&mut self.has_header, true) {
+            let codec = if self.deflates { "deflate" } else { "null" };
+            out.extend_from_slice(MAGIC);
+            put_map(
+                out,
+                [("avro.schema", SCHEMA), ("avro.codec", codec)].into_iter(),
+            );
+            out.extend(self.sync_marker);
         }
+        if self.count == 0 {
+            return;
+        }
+        put_count(out, std::mem::take(&mut self.count));
         if self.deflates {
             let mut deflated = Vec::new();
             // Writing to memory cannot fail, and dropping the encoder ends its stream.
-            let _ = DeflateEncoder::new(&mut deflated, Compression::fast()).write_all(&records);
-            records = deflated;
+            let _ =
+                DeflateEncoder::new(&mut deflated, Compression::fast()).write_all(&self.records);
+            put_bytes(out, &deflated);
+        } else {
+            put_bytes(out, &self.records);
         }
-        let mut out = Vec::with_capacity(records.len() + 40);
-        put_count(&mut out, messages.len());
-        put_bytes(&mut out, &records);
+        self.records.clear();
         out.extend(self.sync_marker);
-        out
     }
 }
 

@@ -5,130 +5,126 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
-use object_store::client::{HttpClient, HttpConnector};
 use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::local::LocalFileSystem;
-use object_store::{ClientOptions, ObjectStore, RetryConfig};
-use roost_model::HubName;
+use object_store::{ObjectStore, RetryConfig};
+use percent_encoding::percent_decode_str;
 use roost_model::routing::{ConnectionParts, Endpoint, Failure};
 use url::Url;
 
-use super::failure;
-use crate::RoutingConfig;
-use crate::dial::{Dialer, first_url};
-use crate::failure::transient;
+use super::client::StoreClient;
+use super::object::failure;
+use crate::config::RoutingConfig;
+use crate::dial::Dialer;
 use crate::http;
+use crate::invalid::{InvalidSetting, first_url, invalid};
+use crate::tls::Tls;
 
 const DEFAULT_REGION: &str = "us-east-1";
 
 /// A store, and the folder in it.
 pub(super) struct Location {
-    store: Store,
+    pub(super) store: Store,
     /// Empty, or ending with a slash.
-    prefix: String,
+    pub(super) prefix: String,
 }
 
-/// Each remote one with the address of its service.
-enum Store {
+pub(super) enum Store {
+    /// The node's folder, in which each hub has one of its own.
     Folder(PathBuf),
-    S3(Url, Box<AmazonS3Builder>),
-    Google(Url, Box<GoogleCloudStorageBuilder>),
-    Azure(Url, Box<MicrosoftAzureBuilder>),
+    Remote(Remote),
 }
 
-/// Gives the library the client that dials as the node allows.
-#[derive(Debug)]
-struct Guarded(reqwest::Client);
+pub(super) struct Remote {
+    service: Url,
+    tls: Tls,
+    builder: Builder,
+}
+
+enum Builder {
+    S3(Box<AmazonS3Builder>),
+    Google(Box<GoogleCloudStorageBuilder>),
+    Azure(Box<MicrosoftAzureBuilder>),
+}
 
 impl Location {
-    pub(super) fn of(endpoint: &Endpoint, config: &RoutingConfig) -> Result<Self, String> {
+    pub(super) fn parse(
+        endpoint: &Endpoint,
+        config: &RoutingConfig,
+    ) -> Result<Self, InvalidSetting> {
+        let remote = |(service, builder)| {
+            Tls::parse(endpoint).map(|tls| {
+                Store::Remote(Remote {
+                    service,
+                    tls,
+                    builder,
+                })
+            })
+        };
         if let Some(container) = &endpoint.container_name {
             return Ok(Self {
-                store: azure(
+                store: remote(azure(
                     ConnectionParts::of(endpoint),
                     plain("containerName", container)?,
-                )?,
+                )?)?,
                 prefix: String::new(),
             });
         }
         let url = first_url(endpoint)?;
-        let bucket = plain("the name in url", url.host_str().unwrap_or_default())?;
+        let host = url.host_str().unwrap_or_default();
         let mut folders: Vec<_> = url
             .path()
             .split('/')
             .filter(|part| !part.is_empty())
             .collect();
         let store = match url.scheme() {
-            "s3" => s3(endpoint, bucket)?,
-            "gs" => google(endpoint, bucket)?,
+            "s3" => remote(s3(endpoint, plain("bucket in url", host)?)?)?,
+            "gs" => remote(google(endpoint, plain("bucket in url", host)?)?)?,
             _ => {
-                folders.insert(0, bucket);
-                let unset = "folder:// needs routing.folder in the configuration of every node";
+                folder(host)?;
+                folders.insert(0, host);
+                let unset = InvalidSetting::Needs(
+                    "folder://",
+                    "routing.folder in the configuration of every node",
+                );
                 Store::Folder(config.folder.clone().ok_or(unset)?)
             }
         };
-        let folders = folders
-            .into_iter()
-            .map(|folder| Ok(format!("{}/", plain("a folder in url", folder)?)));
         Ok(Self {
             store,
-            prefix: folders.collect::<Result<_, String>>()?,
+            prefix: folders.into_iter().map(folder).collect::<Result<_, _>>()?,
         })
     }
+}
 
-    /// In the node's folder each hub has one of its own.
-    pub(super) fn prefix(&self, hub: &HubName) -> String {
-        match self.store {
-            Store::Folder(_) => format!("{hub}/{}", self.prefix),
-            _ => self.prefix.clone(),
-        }
-    }
-
-    pub(super) async fn open(
-        self,
-        endpoint: &Endpoint,
-        dialer: &Dialer,
-    ) -> Result<Arc<dyn ObjectStore>, Failure> {
-        // The lane retries.
+impl Remote {
+    pub(super) fn open(self, dialer: &Dialer) -> Result<Arc<dyn ObjectStore>, Failure> {
+        // The lane retries a file, and the client a part.
         let once = RetryConfig {
             max_retries: 0,
             ..RetryConfig::default()
         };
-        let client = |service: &Url| http::client(service, endpoint, dialer).map(Guarded);
-        let opened = match self.store {
-            Store::Folder(root) => {
-                // It is not created: a share that is not mounted must not be replaced by the local disk.
-                let opened =
-                    tokio::task::spawn_blocking(|| LocalFileSystem::new_with_prefix(root)).await;
-                opened
-                    .map_err(transient)?
-                    .map(|folder| shared(folder.with_fsync(true)))
-            }
-            Store::S3(service, store) => store
-                .with_http_connector(client(&service)?)
+        let client = http::client(&self.service, &self.tls, dialer)?;
+        let client = StoreClient::new(client, matches!(self.builder, Builder::S3(_)));
+        let opened = match self.builder {
+            Builder::S3(store) => store
+                .with_http_connector(client)
                 .with_retry(once)
                 .build()
                 .map(shared),
-            Store::Google(service, store) => store
-                .with_http_connector(client(&service)?)
+            Builder::Google(store) => store
+                .with_http_connector(client)
                 .with_retry(once)
                 .build()
                 .map(shared),
-            Store::Azure(service, store) => store
-                .with_http_connector(client(&service)?)
+            Builder::Azure(store) => store
+                .with_http_connector(client)
                 .with_retry(once)
                 .build()
                 .map(shared),
         };
-        opened.map_err(|error| failure(&error))
-    }
-}
-
-impl HttpConnector for Guarded {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.0.clone()))
+        opened.map_err(failure)
     }
 }
 
@@ -136,11 +132,12 @@ fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
     Arc::new(store)
 }
 
-fn s3(endpoint: &Endpoint, bucket: &str) -> Result<Store, String> {
+fn s3(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSetting> {
     let (Some(key_id), Some(key)) = (&endpoint.username, &endpoint.password) else {
-        return Err(
-            "s3:// needs the access key's id as username, and its secret as password".into(),
-        );
+        return Err(InvalidSetting::Needs(
+            "s3://",
+            "the access key's id as username, and its secret as password",
+        ));
     };
     let region = plain(
         "region",
@@ -156,18 +153,27 @@ fn s3(endpoint: &Endpoint, bucket: &str) -> Result<Store, String> {
         .with_region(region)
         .with_access_key_id(plain("username", key_id)?)
         .with_secret_access_key(key.expose());
-    Ok(Store::S3(service, Box::new(builder)))
+    // Amazon demands a checksum for a bucket with Object Lock, and some other stores refuse one.
+    let builder = match service
+        .host_str()
+        .is_some_and(|host| host.ends_with(".amazonaws.com"))
+    {
+        true => builder.with_checksum_algorithm(Checksum::SHA256),
+        false => builder,
+    };
+    Ok((service, Builder::S3(Box::new(builder))))
 }
 
-fn google(endpoint: &Endpoint, bucket: &str) -> Result<Store, String> {
+fn google(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSetting> {
     let key = endpoint.credentials.as_ref().map(|key| key.expose());
     let has_private_key = |key: &&str| {
         serde_json::from_str::<serde_json::Value>(key)
             .is_ok_and(|key| key["private_key"].is_string())
     };
-    let key = key
-        .filter(has_private_key)
-        .ok_or("gs:// needs the JSON key of a service account as credentials")?;
+    let key = key.filter(has_private_key).ok_or(InvalidSetting::Needs(
+        "gs://",
+        "the JSON key of a service account as credentials",
+    ))?;
     let service = service_url(
         endpoint.service_url.as_deref(),
         "https://storage.googleapis.com".into(),
@@ -176,19 +182,24 @@ fn google(endpoint: &Endpoint, bucket: &str) -> Result<Store, String> {
         .with_base_url(service.as_str().trim_end_matches('/'))
         .with_bucket_name(bucket)
         .with_service_account_key(key);
-    Ok(Store::Google(service, Box::new(builder)))
+    Ok((service, Builder::Google(Box::new(builder))))
 }
 
 /// Source: Azure Storage documentation, "Configure Azure Storage connection strings".
-fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<Store, String> {
+fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<(Url, Builder), InvalidSetting> {
+    let part = |name| {
+        parts
+            .get(name)
+            .ok_or(InvalidSetting::Needs("connectionString", name))
+    };
     let (credential, secret) = match parts.get("SharedAccessSignature") {
         Some(signature) => (AzureConfigKey::SasKey, signature),
-        None => (AzureConfigKey::AccessKey, parts.require("AccountKey")?),
+        None => (AzureConfigKey::AccessKey, part("AccountKey")?),
     };
     let account = match parts.get("BlobEndpoint") {
         // A signature with an address needs no account's name.
         Some(_) if credential == AzureConfigKey::SasKey => "account",
-        _ => plain("AccountName", parts.require("AccountName")?)?,
+        _ => plain("AccountName", part("AccountName")?)?,
     };
     let protocol = parts.get("DefaultEndpointsProtocol").unwrap_or("https");
     let suffix = parts.get("EndpointSuffix").unwrap_or("core.windows.net");
@@ -201,27 +212,48 @@ fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<Store, String> {
         .with_account(account)
         .with_container_name(container)
         .with_config(credential, secret);
-    Ok(Store::Azure(service, Box::new(builder)))
+    Ok((service, Builder::Azure(Box::new(builder))))
 }
 
-fn service_url(given: Option<&str>, usual: String) -> Result<Url, String> {
+fn service_url(given: Option<&str>, usual: String) -> Result<Url, InvalidSetting> {
     let url = Url::parse(given.unwrap_or(&usual)).ok();
     let is_bare = |url: &Url| {
         ["https", "http"].contains(&url.scheme())
             && url.username().is_empty()
             && url.query().is_none()
     };
-    url.filter(is_bare)
-        .ok_or_else(|| "the address of the service is not like https://host:9000".into())
+    url.filter(is_bare).ok_or_else(|| {
+        invalid(
+            "address of the service",
+            "expected one such as https://host:9000",
+        )
+    })
 }
 
 /// A name that stays itself in a path, a host name and a header.
-fn plain<'t>(what: &str, name: &'t str) -> Result<&'t str, String> {
-    let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "-._=$".contains(sign);
-    match name.chars().all(is_allowed) && !name.trim_matches('.').is_empty() {
+fn plain<'t>(field: &'static str, name: &'t str) -> Result<&'t str, InvalidSetting> {
+    match name.is_ascii() && is_name(name) {
         true => Ok(name),
-        false => Err(format!(
-            "{what} may have letters, digits and signs of -._=$"
+        false => Err(invalid(
+            field,
+            "must be characters of A-Z, a-z, 0-9 and -._=$",
         )),
     }
+}
+
+/// A segment of a URL's path, decoded and with its slash.
+fn folder(segment: &str) -> Result<String, InvalidSetting> {
+    let name = percent_decode_str(segment).decode_utf8_lossy();
+    match is_name(&name) {
+        true => Ok(format!("{name}/")),
+        false => Err(invalid(
+            "folder in url",
+            "must be letters, digits and characters of -._=$",
+        )),
+    }
+}
+
+fn is_name(name: &str) -> bool {
+    let is_allowed = |character: char| character.is_alphanumeric() || "-._=$".contains(character);
+    name.chars().all(is_allowed) && !name.trim_matches('.').is_empty()
 }

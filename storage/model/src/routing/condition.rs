@@ -10,19 +10,23 @@ mod parser;
 mod value;
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::ops::Range;
 
 use serde::Serialize;
 use serde_json::Value as Json;
 
-use crate::limits::MAX_CONDITION_BYTES;
+use crate::limits::{MAX_CONDITION_BYTES, MAX_CONDITION_WORK_BYTES};
 use expression::Expression;
-use value::Value;
+use value::{Type, Value};
 
 /// A condition whose syntax and types were checked.
 #[derive(Debug, Clone)]
 pub struct Condition {
     expression: Expression,
+    result: Type,
+    /// The names that it reads as system properties, without their `$`.
+    system_names: Vec<String>,
     reads_twin: bool,
 }
 
@@ -93,7 +97,9 @@ impl Condition {
 
     /// `twin` is as [`twin_for_conditions`](super::twin_for_conditions) gives it, or null.
     pub fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
-        match self.expression.evaluate(subject, twin) {
+        let budget = Cell::new(MAX_CONDITION_WORK_BYTES);
+        match self.expression.evaluate(subject, twin, &budget) {
+            _ if budget.get() == 0 => Truth::Undefined,
             Value::Bool(true) => Truth::True,
             Value::Bool(false) | Value::Null => Truth::False,
             _ => Truth::Undefined,
@@ -106,6 +112,15 @@ impl Condition {
             Expression::Twin(path) => evaluate::follow(twin, path, true),
             _ => None,
         }
+    }
+
+    /// What it gives instead of a truth value, if that is known before it runs.
+    pub(super) fn wrong_result(&self) -> Option<String> {
+        (!self.result.fits(Type::Bool)).then(|| self.result.to_string())
+    }
+
+    pub(super) fn system_names(&self) -> &[String] {
+        &self.system_names
     }
 
     pub(super) fn is_twin_path(&self) -> bool {

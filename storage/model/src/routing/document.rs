@@ -7,6 +7,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::endpoint::{Endpoint, EndpointKind};
+use super::lenient::null_as_default;
 use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteSource};
 use crate::limits::{MAX_ENDPOINTS, MAX_ENRICHMENTS, MAX_ROUTES, MAX_ROUTING_NAME_CHARS};
 use crate::nearest::{Reach, nearest};
@@ -42,6 +43,8 @@ macro_rules! endpoint_lists {
             $(#[serde(deserialize_with = "null_as_default")] $list: Vec<Endpoint>,)*
             #[serde(rename = "cosmosDBSqlContainers", skip_serializing, deserialize_with = "no_cosmos")]
             cosmos: (),
+            #[serde(rename = "cosmosDBSqlCollections", skip_serializing, deserialize_with = "no_cosmos")]
+            cosmos_collections: (),
         }
 
         impl Endpoints {
@@ -90,6 +93,13 @@ impl Routing {
     /// Whether an enabled route leads to the endpoint.
     pub fn is_routed(&self, endpoint: &str) -> bool {
         self.all_routes().any(|route| route.leads_to(endpoint))
+    }
+
+    /// Pauses every endpoint: its messages wait, and none is sent until the owner resumes it.
+    pub fn pause_all(&mut self) {
+        for (_, endpoint) in self.endpoints.iter_mut() {
+            endpoint.is_paused = Some(true);
+        }
     }
 
     /// Checks all but the endpoints' own members.
@@ -163,6 +173,13 @@ impl Routing {
         if self.endpoints.named(name).is_some() {
             return Ok(());
         }
+        if name.eq_ignore_ascii_case("eventgrid") {
+            return Err(
+                "there is no endpoint eventgrid, which Azure adds for Event Grid; \
+                        remove this route, or create an http endpoint of that name"
+                    .into(),
+            );
+        }
         let known = self.endpoints.iter().map(|(_, one)| one.name.as_str());
         Err(match nearest(name, known, Reach::Mistyped) {
             Some(meant) => format!("there is no endpoint {name}, did you mean {meant}?"),
@@ -203,13 +220,6 @@ fn check_names<'n>(
         return Err(InvalidRouting(reason));
     }
     Ok(())
-}
-
-/// Azure's tools write null for a list that is empty.
-fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 fn no_cosmos<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {

@@ -6,6 +6,7 @@ mod echo;
 mod files;
 mod kind;
 mod secrets;
+mod servers;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ pub use connection_parts::ConnectionParts;
 pub use files::{Encoding, FileSettings};
 pub use kind::EndpointKind;
 
+use super::lenient::{null_as_default, whole_number};
 use super::secret::Secret;
 use crate::time::Timestamp;
 
@@ -26,6 +28,7 @@ macro_rules! endpoint {
         #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
         #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
         pub struct Endpoint {
+            #[serde(deserialize_with = "null_as_default")]
             pub name: String,
             $(
                 $(#[$attribute])*
@@ -89,11 +92,15 @@ endpoint! {
     client_key "clientKey": Secret,
     encoding "encoding": Encoding,
     file_name_format "fileNameFormat": String,
+    #[serde(deserialize_with = "whole_number")]
     batch_frequency_in_seconds "batchFrequencyInSeconds": u32,
+    #[serde(deserialize_with = "whole_number")]
     max_chunk_size_in_bytes "maxChunkSizeInBytes": u64,
     /// Events in one request to a webhook.
+    #[serde(deserialize_with = "whole_number")]
     max_batch_size "maxBatchSize": u32,
     /// Larger messages are set aside unsent.
+    #[serde(deserialize_with = "whole_number")]
     max_message_size_in_bytes "maxMessageSizeInBytes": u32,
     /// `earliest` or a time. A new value makes the endpoint begin there again.
     start_at "startAt": String,
@@ -125,11 +132,13 @@ impl Endpoint {
         match self.start_at.as_deref() {
             None => Ok(None),
             Some(word) if word.eq_ignore_ascii_case("earliest") => Ok(Some(Timestamp(0))),
-            Some(time) => Timestamp::parse_iso(time).map(Some).map_err(|_| {
-                format!(
-                    "startAt is earliest or a time such as 2026-05-01T10:00:00Z, not {time:.64}"
-                )
-            }),
+            Some(time) => Timestamp::parse_iso(&with_colon_in_offset(time))
+                .map(Some)
+                .map_err(|_| {
+                    format!(
+                        "startAt is earliest or a time such as 2026-05-01T10:00:00Z, not {time:.64}"
+                    )
+                }),
         }
     }
 }
@@ -138,6 +147,17 @@ impl Endpoint {
 impl std::fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&serde_json::to_string(self).map_err(|_| std::fmt::Error)?)
+    }
+}
+
+/// `date +%z` prints an offset as `+0000`.
+fn with_colon_in_offset(time: &str) -> String {
+    match time.rsplit_once(['+', '-']) {
+        Some((_, offset)) if offset.len() == 4 && offset.is_ascii() => {
+            let (hours, minutes) = time.split_at(time.len() - 2);
+            format!("{hours}:{minutes}")
+        }
+        _ => time.to_owned(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::{Value as Json, json};
 
+use super::body::{TextEncoding, UnreadableBody, declared_encoding, parse_object};
 use super::condition::Subject;
 use crate::event::{AuthMethod, Event, MessageSource, Record, RecordError, SystemProperty};
 use crate::id::{Generation, Identity, PartitionId};
@@ -33,14 +34,6 @@ pub struct RoutedMessage {
     pub message: Arc<Message>,
     /// They replace application properties of the same names.
     pub enrichments: Vec<(String, String)>,
-}
-
-/// The encodings in which conditions read a body; the wide ones are little-endian.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum TextEncoding {
-    Utf8,
-    Utf16,
-    Utf32,
 }
 
 // === impl Message ===
@@ -83,12 +76,26 @@ impl Message {
 
     /// The body as text, if content type and encoding declare it JSON. It may still be none.
     pub fn declared_json(&self) -> Option<Cow<'_, str>> {
+        self.declared_encoding()?.decode(&self.event.body)
+    }
+
+    /// Why `$body` is undefined for this message, if it is.
+    pub fn body_fault(&self) -> Option<UnreadableBody> {
+        let Some(encoding) = self.declared_encoding() else {
+            return Some(UnreadableBody::Undeclared);
+        };
+        let text = encoding.decode(&self.event.body);
+        text.ok_or(UnreadableBody::NotText)
+            .and_then(|text| parse_object(&text))
+            .err()
+    }
+
+    fn declared_encoding(&self) -> Option<TextEncoding> {
         let property = |name| self.event.system_property(name);
-        let encoding = declared_encoding(
+        declared_encoding(
             property(SystemProperty::ContentType),
             property(SystemProperty::ContentEncoding),
-        );
-        encoding?.decode(&self.event.body)
+        )
     }
 
     /// The body as text: in the declared encoding, or else in UTF-8.
@@ -186,46 +193,6 @@ impl std::ops::Deref for RoutedMessage {
 
     fn deref(&self) -> &Message {
         &self.message
-    }
-}
-
-// === impl TextEncoding ===
-
-/// The encoding of a body that these two properties declare to be JSON.
-pub(super) fn declared_encoding(
-    content_type: Option<&str>,
-    encoding: Option<&str>,
-) -> Option<TextEncoding> {
-    let media_type = content_type?.split(';').next()?.trim();
-    let known = [
-        ("utf-8", TextEncoding::Utf8),
-        ("utf-16", TextEncoding::Utf16),
-        ("utf-32", TextEncoding::Utf32),
-    ];
-    let encoding = encoding.filter(|_| media_type.eq_ignore_ascii_case("application/json"))?;
-    let mut known = known.into_iter();
-    known.find_map(|(name, known)| name.eq_ignore_ascii_case(encoding).then_some(known))
-}
-
-impl TextEncoding {
-    /// Without a byte order mark.
-    fn decode(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
-        const MARK: char = '\u{feff}';
-        let wide: String = match (self, bytes.as_chunks(), bytes.as_chunks()) {
-            (Self::Utf8, ..) => {
-                return Some(str::from_utf8(bytes).ok()?.trim_start_matches(MARK).into());
-            }
-            (Self::Utf16, (units, []), _) => {
-                let units = units.iter().copied().map(u16::from_le_bytes);
-                char::decode_utf16(units).collect::<Result<_, _>>().ok()?
-            }
-            (Self::Utf32, _, (units, [])) => {
-                let units = units.iter().copied().map(u32::from_le_bytes);
-                units.map(char::from_u32).collect::<Option<_>>()?
-            }
-            _ => return None,
-        };
-        Some(wide.trim_start_matches(MARK).to_owned().into())
     }
 }
 

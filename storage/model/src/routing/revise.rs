@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 
 use super::document::{InvalidRouting, Routing};
 use super::endpoint::{Endpoint, EndpointKind};
+use super::intent;
 use super::lane::{LaneId, LaneStart};
 use super::route::{FALLBACK_NAME, RouteSource};
 use crate::codec;
@@ -21,6 +22,8 @@ pub struct HubRouting {
     /// Grows with every change; zero for a hub that never had one.
     pub etag: ETag,
     /// By the endpoint's name in lower case. An entry outlives the endpoint's routes, so that `startAt` counts once.
+    ///
+    /// It also has a [mark](confinement_mark) for each confined endpoint, which release 0.2 reads and ignores.
     lanes: BTreeMap<String, LaneStart>,
     last_lane: LaneId,
 }
@@ -37,13 +40,12 @@ impl HubRouting {
             FALLBACK_NAME.clone_into(&mut fallback.name);
         }
         document.validate()?;
+        intent::check(&document, &self.document)?;
         for (kind, endpoint) in document.endpoints.iter_mut() {
-            endpoint.normalize();
-            let checked = endpoint.unmask(self.stored(kind, endpoint));
-            let checked = checked.and_then(|()| endpoint.validate(kind));
-            checked.map_err(InvalidRouting::about("endpoint", &endpoint.name))?;
+            self.complete(kind, endpoint)
+                .map_err(InvalidRouting::about("endpoint", &endpoint.name))?;
         }
-        let (mut lanes, mut last_lane) = (BTreeMap::new(), self.last_lane);
+        let (mut lanes, mut last_lane) = (self.confinement_marks(&document, now), self.last_lane);
         for (kind, endpoint) in document.endpoints.iter() {
             let key = endpoint.name.to_ascii_lowercase();
             let is_same_start = |stored: &&Endpoint| {
@@ -119,8 +121,58 @@ impl HubRouting {
         codec::encode(1, self).len()
     }
 
+    /// Whether the rules that keep a further hub away from the nodes' addresses and from others' folders are enforced
+    /// for an endpoint. They are not for one that release 0.2 stored, until it is pointed somewhere else.
+    pub fn is_confined(&self, endpoint: &str) -> bool {
+        self.lanes.contains_key(&confinement_mark(endpoint))
+    }
+
+    /// Tells this hub from all others, also after it is renamed or restored: the time of its first routing, as far as
+    /// that is known. None for a routing that release 0.2 stored.
+    pub fn identity(&self) -> Option<Timestamp> {
+        Some(self.lanes.get(&confinement_mark(""))?.from)
+    }
+
+    /// Each has the hub's [identity](Self::identity), and one without a name keeps it while there is no endpoint.
+    fn confinement_marks(&self, document: &Routing, now: Timestamp) -> BTreeMap<String, LaneStart> {
+        let confined = document.endpoints.iter().filter(|(kind, endpoint)| {
+            let is_same = |stored| endpoint.stays_with(stored);
+            self.is_confined(&endpoint.name) || !self.stored(*kind, endpoint).is_some_and(is_same)
+        });
+        let identity = LaneStart {
+            id: LaneId(0),
+            from: self.identity().unwrap_or(now),
+        };
+        let names = confined
+            .map(|(_, endpoint)| endpoint.name.as_str())
+            .chain([""]);
+        names
+            .map(|name| (confinement_mark(name), identity))
+            .collect()
+    }
+
+    /// Brings an endpoint into its stored form, with its secrets, and checks it.
+    fn complete(&self, kind: EndpointKind, endpoint: &mut Endpoint) -> Result<(), String> {
+        let stored = self.stored(kind, endpoint);
+        let without_query = |endpoint: &Endpoint| {
+            let url = endpoint.url.as_deref().unwrap_or_default();
+            url.split('?').next().map(str::to_owned)
+        };
+        if stored.is_none_or(|stored| without_query(stored) != without_query(endpoint)) {
+            endpoint.check_user_info()?;
+        }
+        endpoint.normalize();
+        endpoint.unmask(stored)?;
+        endpoint.validate(kind)
+    }
+
     fn stored(&self, kind: EndpointKind, endpoint: &Endpoint) -> Option<&Endpoint> {
         let (stored_kind, stored) = self.document.endpoints.named(&endpoint.name)?;
         (stored_kind == kind).then_some(stored)
     }
+}
+
+/// No endpoint has such a name.
+fn confinement_mark(endpoint: &str) -> String {
+    format!("!{}", endpoint.to_ascii_lowercase())
 }

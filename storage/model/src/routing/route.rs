@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, InvalidCondition};
+use super::lenient::null_as_default;
 use crate::event::MessageSource;
 
 /// The event stream itself. It has every event, whatever routes say.
@@ -16,7 +17,7 @@ pub const FALLBACK_NAME: &str = "$fallback";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Route {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub name: String,
     #[serde(default)]
     pub source: RouteSource,

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
+use super::body::{UnreadableBody, declared_encoding, parse_object, trim};
 use super::condition::Subject;
-use super::message::declared_encoding;
 
 /// The message of a request to `$testnew` or `$testall`.
 #[derive(Debug, Clone)]
 pub struct Sample {
     application: BTreeMap<String, String>,
     system: BTreeMap<String, String>,
-    body: Option<Json>,
+    body: Result<Json, UnreadableBody>,
 }
 
 impl Sample {
@@ -29,10 +29,17 @@ impl Sample {
         );
         let declared = declared_encoding(content_type, encoding);
         Self {
-            body: declared.and_then(|_| serde_json::from_str(body).ok()),
+            body: declared
+                .ok_or(UnreadableBody::Undeclared)
+                .and_then(|_| parse_object(trim(body))),
             application,
             system,
         }
+    }
+
+    /// Why `$body` is undefined for this message, if it is.
+    pub fn body_fault(&self) -> Option<UnreadableBody> {
+        self.body.as_ref().err().cloned()
     }
 }
 
@@ -46,7 +53,7 @@ impl Subject for Sample {
     }
 
     fn json_body(&self) -> Option<&Json> {
-        self.body.as_ref()
+        self.body.as_ref().ok()
     }
 }
 

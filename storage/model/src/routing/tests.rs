@@ -17,6 +17,7 @@ use crate::{
 
 mod document;
 mod lanes;
+mod mistakes;
 mod selection;
 
 const NOW: Timestamp = Timestamp::from_secs(1_777_629_601);

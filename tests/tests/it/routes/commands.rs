@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use super::{hub, records, send, sum, until_health};
+use super::{hub, records, restore, send, sum, until_health};
 use crate::fixture::OwnHub;
 
 /// Words are split at `|` if there is one.
-async fn run(hub: &OwnHub, line: &str) -> Result<String, String> {
+pub(super) async fn run(hub: &OwnHub, line: &str) -> Result<String, String> {
     let words: Vec<_> = line
         .split(if line.contains('|') { '|' } else { ' ' })
         .collect();
@@ -23,14 +23,14 @@ async fn run(hub: &OwnHub, line: &str) -> Result<String, String> {
     printed
 }
 
-async fn says(hub: &OwnHub, line: &str, part: &str) {
+pub(super) async fn says(hub: &OwnHub, line: &str, part: &str) {
     assert!(
         run(hub, line).await.unwrap().contains(part),
         "{line}: no {part}"
     );
 }
 
-async fn refuses(hub: &OwnHub, line: &str, cause: &str) {
+pub(super) async fn refuses(hub: &OwnHub, line: &str, cause: &str) {
     assert!(
         run(hub, line).await.unwrap_err().contains(cause),
         "{line}: no {cause}"
@@ -108,24 +108,11 @@ async fn an_operator_makes_a_route_pauses_it_replays_it_and_finds_it_after_a_res
     says(&hub, "endpoint pause archive", "paused").await;
     send(&hub, &device, &[], &bodies(&[83])).await;
     says(&hub, "endpoint list", "paused  1").await;
-    let (backup, config) = (
-        hub.folder().join("hub.backup"),
-        hub.folder().join("node-1.toml"),
-    );
+    let backup = hub.folder().join("hub.backup");
     run(&hub, &format!("backup|{}", backup.display()))
         .await
         .unwrap();
-    hub.kill(1);
-    fs::remove_dir_all(hub.folder().join("node-1")).unwrap();
-    let restore = [
-        "restore",
-        backup.to_str().unwrap(),
-        "--config",
-        config.to_str().unwrap(),
-    ];
-    hub.operator(1).run_locally(&restore).await.unwrap();
-    hub.start_again(1);
-    hub.until_ready().await;
+    restore(&mut hub, &backup).await;
     says(&hub, "endpoint resume archive", "resumed").await;
     send(&hub, &device, &[], &bodies(&[84])).await;
     assert_eq!(temperatures(&hub).await, [82, 83, 84]);

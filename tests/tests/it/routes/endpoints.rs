@@ -4,7 +4,7 @@ use reqwest::Method;
 use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
-use super::{PATIENCE, hub, send, sum, until_health};
+use super::{PATIENCE, has_all_servers, hub, send, sum, target, until_health};
 use crate::fixture::OwnHub;
 
 /// Signs that mean something in SQL, JSON, headers and the line protocol.
@@ -35,9 +35,34 @@ fn routing(targets: &[Target]) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_endpoint_gets_its_messages_and_names_what_is_wrong() {
     let hub = hub("routes-endpoints", 150).await;
-    let mut targets = Target::start_chosen("127.0.11.150", hub.folder())
-        .await
-        .unwrap();
+    let targets = Target::start_chosen("127.0.11.150", hub.folder()).await;
+    check_all(&hub, targets.unwrap()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn so_does_every_endpoint_without_tls_self_signed_or_behind_a_proxy() {
+    let hub = hub("routes-variants", 156).await;
+    let names = [
+        "nginx",
+        "plain-kafka",
+        "plain-nats",
+        "nats-credentials",
+        "plain-mosquitto",
+        "plain-influxdb",
+        "self-signed-postgresql",
+        "pgbouncer",
+    ];
+    let names = names
+        .into_iter()
+        .chain(has_all_servers().then_some("small-rabbitmq"));
+    let mut targets = Vec::new();
+    for name in names {
+        targets.push(target(&hub, name).await);
+    }
+    check_all(&hub, targets).await;
+}
+
+async fn check_all(hub: &OwnHub, mut targets: Vec<Target>) {
     hub.call(Method::PUT, "/admin/routing", Some(&routing(&targets)))
         .await;
 
@@ -53,7 +78,7 @@ async fn every_endpoint_gets_its_messages_and_names_what_is_wrong() {
         hub.call(Method::PATCH, &format!("/twins/{name}"), Some(&tags))
             .await;
         send(
-            &hub,
+            hub,
             &device,
             &[("site", "forged"), ("note", AWKWARD)],
             &bodies,
@@ -61,8 +86,8 @@ async fn every_endpoint_gets_its_messages_and_names_what_is_wrong() {
         .await;
     }
     for target in &mut targets {
-        check_delivery(&hub, target).await;
-        check_faults(&hub, target).await;
+        check_delivery(hub, target).await;
+        check_faults(hub, target).await;
     }
     let shown = [
         hub.call(Method::GET, "/admin/routing", None).await,
@@ -139,7 +164,7 @@ async fn check_delivery(hub: &OwnHub, target: &mut Target) {
     );
     // InfluxDB has only enrichments as tags.
     assert!(
-        name == "influxdb" || first.properties["note"] == AWKWARD,
+        name.ends_with("influxdb") || first.properties["note"] == AWKWARD,
         "{name}: {first:?}"
     );
 }
@@ -147,14 +172,17 @@ async fn check_delivery(hub: &OwnHub, target: &mut Target) {
 async fn check_faults(hub: &OwnHub, target: &Target) {
     for (number, fault) in target.facts.faults.iter().enumerate() {
         let name = format!("{}-{number}", target.name);
-        let health = until_health(hub, &name, |health| health["healthStatus"] == "unhealthy").await;
+        let health = until_health(hub, &name, |health| {
+            health["healthStatus"] == "unhealthy" && sum(health, "setAsideCount") >= fault.set_aside
+        })
+        .await;
         let reason = health["lastKnownErrorReason"].as_str().unwrap();
         println!("{name}: {}: {reason}", health["lastKnownError"]);
         assert!(reason.contains(&fault.reason), "{name}: {reason}");
         assert_eq!(health["lastKnownError"], *fault.error, "{name}: {reason}");
         assert_eq!(
             (sum(&health, "backlog"), sum(&health, "setAsideCount")),
-            (8, 0),
+            (8, fault.set_aside),
             "{name}"
         );
     }

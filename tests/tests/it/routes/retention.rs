@@ -63,3 +63,21 @@ async fn what_retention_takes_is_counted_and_the_rest_is_delivered_in_files_of_b
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_file_does_not_wait_for_the_end_of_its_span() {
+    let hub = hub("routes-full", 233).await;
+    let endpoint = json!({"name": "archive", "url": "folder://archive", "batchFrequencyInSeconds": 720, "maxChunkSizeInBytes": 1 << 20});
+    let routing = json!({"endpoints": {"objects": [endpoint]}, "routes": [{"name": "all", "endpointNames": ["archive"]}]});
+    hub.call(Method::PUT, "/admin/routing", Some(&routing))
+        .await;
+    send(
+        &hub,
+        &hub.device("pump").await,
+        &[],
+        &vec!["x".repeat(200_000); 20],
+    )
+    .await;
+    until_health(&hub, "archive", |health| sum(health, "backlog") <= 6).await;
+    assert!(files_below(&hub.folder().join("routed")).len() >= 2);
+}

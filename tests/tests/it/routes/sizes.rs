@@ -8,7 +8,7 @@ use reqwest::Method;
 use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
-use super::{PATIENCE, hub, send, sum, until_health};
+use super::{PATIENCE, hub, send, sum, until_caught_up, until_health};
 
 /// JSON that does not compress well.
 fn body(number: usize, bytes: usize) -> String {
@@ -26,12 +26,13 @@ fn parsed(body: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_by_itself() {
+async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_or_invalid_by_itself() {
     let hub = hub("routes-batches", 154).await;
     let started = Target::start("small-kafka", "127.0.11.154", hub.folder()).await;
     let mut target = started.unwrap().unwrap();
     let size = |number| if number == 17 { 20_000 } else { 5_000 };
-    let bodies: Vec<_> = (0..60).map(|number| body(number, size(number))).collect();
+    let mut bodies: Vec<_> = (0..60).map(|number| body(number, size(number))).collect();
+    bodies[40] = json!({"n": 40, "invalid": true}).to_string();
     send(&hub, &hub.device("pump").await, &[], &bodies).await;
 
     let mut document = json!({});
@@ -39,9 +40,11 @@ async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_by_itse
     hub.call(Method::PUT, "/admin/routing", Some(&document))
         .await;
     let health = until_health(&hub, "topic", |health| sum(health, "backlog") == 0).await;
-    assert_eq!(sum(&health, "setAsideCount"), 1, "{health}");
+    assert_eq!(sum(&health, "setAsideCount"), 2, "{health}");
 
-    let wanted: BTreeSet<u64> = (0..60).filter(|number| *number != 17).collect();
+    let wanted: BTreeSet<u64> = (0..60)
+        .filter(|number| ![17, 40].contains(number))
+        .collect();
     let reader = tokio::sync::Mutex::new(&mut target);
     let all = until("all other messages", PATIENCE, async || {
         let arrivals = reader.lock().await.read().await.unwrap();
@@ -56,30 +59,35 @@ async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_by_itse
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_of_several_parts_arrives_whole() {
+async fn files_of_several_parts_arrive_whole_also_if_they_come_to_one_name() {
     let hub = hub("routes-parts", 155).await;
     let writes_files = |name: &str| ["folder", "minio", "azurite"].contains(&name);
     let started = Target::start_chosen_among(writes_files, "127.0.11.155", hub.folder()).await;
     let targets = started.unwrap();
     // A part has 8 MiB, and a quarter of these bytes is compressed away.
-    let bodies: Vec<_> = (0..64).map(|number| body(number, 250_000)).collect();
+    let bodies: Vec<_> = (0..100).map(|number| body(number, 250_000)).collect();
     let (device, begun) = (hub.device("camera").await, std::time::Instant::now());
     send(&hub, &device, &[], &bodies).await;
 
     let mut document = json!({});
-    for target in &targets {
-        let endpoint = target.add_to(&mut document, &target.name, "true");
+    // Both endpoints of a target come to the same name for their files.
+    for (target, rest) in targets.iter().flat_map(|target| [(target, 0), (target, 1)]) {
+        let name = format!("{}-{rest}", target.name);
+        let endpoint = target.add_to(&mut document, &name, &format!("$body.n % 2 = {rest}"));
         endpoint["startAt"] = json!("earliest");
         endpoint["batchFrequencyInSeconds"] = json!(begun.elapsed().as_secs() + 1);
     }
     hub.call(Method::PUT, "/admin/routing", Some(&document))
         .await;
     for mut target in targets {
-        until_health(&hub, &target.name, |health| sum(health, "backlog") == 0).await;
+        for rest in [0, 1] {
+            until_caught_up(&hub, &format!("{}-{rest}", target.name)).await;
+        }
         let arrivals = target.read().await.unwrap();
-        let arrived = arrivals.iter().map(|one| parsed(&one.body));
+        let mut arrived: Vec<_> = arrivals.iter().map(|one| parsed(&one.body)).collect();
+        arrived.sort_by_key(|body| body["n"].as_u64());
         assert!(
-            arrived.eq(bodies.iter().map(|one| parsed(one))),
+            arrived.into_iter().eq(bodies.iter().map(|one| parsed(one))),
             "{}",
             target.name
         );

@@ -1,5 +1,6 @@
 //! Evaluates the tree of a condition.
 
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::mem::discriminant;
 
@@ -10,7 +11,16 @@ use super::expression::{Expression, Operator, Step};
 use super::value::Value;
 
 impl Expression {
-    pub(super) fn evaluate<'a>(&'a self, subject: &'a impl Subject, twin: &'a Json) -> Value<'a> {
+    /// Each text that is read or made takes its bytes from `budget`. Nothing is computed once that is zero.
+    pub(super) fn evaluate<'a>(
+        &'a self,
+        subject: &'a impl Subject,
+        twin: &'a Json,
+        budget: &Cell<usize>,
+    ) -> Value<'a> {
+        if budget.get() == 0 {
+            return Value::Undefined;
+        }
         let value = match self {
             Self::Constant(Value::Text(text)) => Some(Value::text(&**text)),
             Self::Constant(value) => Some(value.clone()),
@@ -27,28 +37,33 @@ impl Expression {
                 found.map(Value::of_json)
             }
             Self::Twin(path) => follow(twin, path, true).map(Value::of_json),
-            Self::Not(operand) => match operand.evaluate(subject, twin) {
+            Self::Not(operand) => match operand.evaluate(subject, twin, budget) {
                 Value::Bool(truth) => Some(Value::Bool(!truth)),
                 _ => None,
             },
-            Self::Negate(operand) => match operand.evaluate(subject, twin) {
+            Self::Negate(operand) => match operand.evaluate(subject, twin, budget) {
                 Value::Number(number) => Some(Value::Number(-number)),
                 _ => None,
             },
             Self::Chain(first, links) => {
-                let first = first.evaluate(subject, twin);
+                let first = first.evaluate(subject, twin, budget);
                 Some(links.iter().fold(first, |left, (operator, right)| {
                     match operator.is_decided_by(&left) {
                         true => left,
-                        false => operator.apply(left, right.evaluate(subject, twin)),
+                        false => operator.apply(left, right.evaluate(subject, twin, budget)),
                     }
                 }))
             }
             Self::Call(function, arguments) => {
-                let values = arguments.iter().map(|one| one.evaluate(subject, twin));
+                let values = arguments
+                    .iter()
+                    .map(|one| one.evaluate(subject, twin, budget));
                 function.apply(&values.collect::<Vec<_>>())
             }
         };
+        if let Some(Value::Text(text)) = &value {
+            budget.set(budget.get().saturating_sub(text.len()));
+        }
         value.unwrap_or(Value::Undefined)
     }
 }

@@ -24,6 +24,7 @@ struct Parser<'p> {
     end: usize,
     depth: usize,
     reads_twin: bool,
+    system_names: Vec<String>,
 }
 
 /// An expression with its type and its range of bytes.
@@ -36,16 +37,19 @@ pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, Fau
         end: 0,
         depth: 0,
         reads_twin: false,
+        system_names: Vec::new(),
     };
-    let expression = match tokens {
-        [] => Expression::Constant(Value::Bool(true)),
-        _ => parser.binary(0)?.0,
+    let Typed(expression, result, _) = match tokens {
+        [] => Typed(Expression::Constant(Value::Bool(true)), Type::Bool, 0..0),
+        _ => parser.binary(0)?,
     };
     if !parser.rest.is_empty() {
         return Err(parser.expected("an operator"));
     }
     Ok(Condition {
         expression,
+        result,
+        system_names: parser.system_names,
         reads_twin: parser.reads_twin,
     })
 }
@@ -196,6 +200,7 @@ impl<'p> Parser<'p> {
         let name = name.ok_or_else(|| self.expected("a system property such as $contentType"))?;
         self.advance();
         self.require('}')?;
+        self.system_names.push(name.to_owned());
         Ok((Expression::System(name.to_owned()), Type::Text))
     }
 
@@ -225,6 +230,8 @@ impl<'p> Parser<'p> {
             self.reads_twin = true;
             return Ok((Expression::Twin(path), Type::Any));
         }
+        self.system_names
+            .extend(word.strip_prefix('$').map(str::to_owned));
         let expression = match word.starts_with('$') {
             true => Expression::SystemOrApplication(word.to_owned()),
             false => Expression::Application(word.to_owned()),

@@ -120,6 +120,16 @@ fn length_depth_and_texts_have_their_limits() {
     assert_eq!(result("is_string($body.a || 'yz')", &long), "F");
 }
 
+#[test]
+fn a_condition_that_works_through_too_much_text_is_undefined() {
+    let long = with_body(&json!({"a": "x".repeat(MAX_CONDITION_WORK_BYTES / 32)}));
+    let reads = |times| vec!["length($body.a) > 0"; times].join(" AND ");
+    assert_eq!(result(&reads(31), &long), "T");
+    assert_eq!(result(&reads(32), &long), "U");
+    let joined = vec!["upper($body.a)"; 200].join(",");
+    assert_eq!(result(&format!("is_defined(concat({joined}))"), &long), "U");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 

@@ -70,6 +70,23 @@ impl Endpoint {
         self.start_time().map(drop)
     }
 
+    /// Refuses `name:pass/word@host`, where the name would be taken for the host and the password be shown.
+    pub(in crate::routing) fn check_user_info(&self) -> Result<(), String> {
+        let url = self.url.as_deref().unwrap_or_default();
+        let rest = url.split_once("://").map_or("", |(_, rest)| rest);
+        let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let is_torn = authority.split_once(':').is_some_and(|(name, port)| {
+            let is_server = name.contains(['.', '[']) && port.parse::<u16>().is_ok();
+            !is_server && !authority.contains(['@', '[']) && rest.contains('@')
+        });
+        match is_torn {
+            true => Err("url has an @ after its host; in a password write / as %2F, ? as %3F and # as %23, \
+                         or give it as password, and in a path write @ as %40"
+                .into()),
+            false => Ok(()),
+        }
+    }
+
     fn check_urls(&self, kind: EndpointKind) -> Result<(), String> {
         let schemes: Vec<_> = kind.shape().schemes.split_whitespace().collect();
         let urls = self.urls().unwrap_or_default();

@@ -39,7 +39,7 @@ impl<'e> ConnectionParts<'e> {
             .ok_or_else(|| format!("connectionString has no {name}"))
     }
 
-    pub(super) fn find(pairs: &'e str, separator: char, name: &str) -> Option<&'e str> {
+    fn find(pairs: &'e str, separator: char, name: &str) -> Option<&'e str> {
         let mut pairs = pairs
             .split(separator)
             .filter_map(|pair| pair.split_once('='));

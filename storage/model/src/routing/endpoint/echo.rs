@@ -8,6 +8,8 @@ const SHORTEST_SECRET: usize = 4;
 const MOST_LAYERS: usize = 2;
 /// The bytes of `\ud83d\udd11`, if each were escaped once more.
 const LONGEST_ESCAPE: usize = 36;
+/// The characters with which an escape begins.
+const ESCAPE_STARTS: &str = "%\\&+ ";
 
 /// Masks a secret as it is, and as URLs, JSON and HTML spell it, also one inside the other. A text that ends with `…`
 /// was cut, and the beginning of the secret is masked there, too.
@@ -19,7 +21,9 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
     let text = text.replace(secret, MASK);
     let (mut masked, mut rest) = (String::new(), text.as_str());
     while let Some(first) = rest.chars().next() {
-        let echoes = (1..=MOST_LAYERS).filter_map(|layers| strip_echo(rest, secret, layers));
+        let may_begin = secret.starts_with(first) || ESCAPE_STARTS.contains(first);
+        let layers = (1..=MOST_LAYERS).filter(|_| may_begin);
+        let echoes = layers.filter_map(|layers| strip_echo(rest, secret, layers));
         if let Some(behind) = echoes.min_by_key(|behind| behind.len()) {
             masked.push_str(MASK);
             rest = behind;

@@ -1,5 +1,8 @@
 //! Masks the secrets of an endpoint in answers, and puts them back where a request repeats the mask.
 
+use std::borrow::Cow;
+use std::collections::HashMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
@@ -10,16 +13,47 @@ use crate::routing::lane::shorten;
 use crate::routing::secret::{MASK, Secret};
 
 /// Query parameters that say where data goes. Any other may be a key, as that of an Azure function is.
-const PUBLIC_PARAMETERS: [&str; 5] = ["db", "rp", "org", "bucket", "sslmode"];
+const PUBLIC_PARAMETERS: [&str; 10] = [
+    "db",
+    "rp",
+    "org",
+    "bucket",
+    "sslmode",
+    "channel_binding",
+    "connect_timeout",
+    "application_name",
+    "client_id",
+    "capability",
+];
+/// Masking takes time for each secret and each byte, so both are limited.
+const MAX_MASKED_SECRETS: usize = 100;
+const MAX_MASKED_BYTES: usize = 1024;
 
 impl Endpoint {
     /// Masks this endpoint's secrets in a text from a server or a library, and drops the queries of URLs. Only then
     /// is the text cut to a short line, so that no beginning of a secret is left.
     pub fn redact(&self, text: &str) -> String {
-        let words = text.split(' ').map(|word| match word.split_once('?') {
+        let secrets: Vec<_> = self.secrets().take(MAX_MASKED_SECRETS + 1).collect();
+        if secrets.len() > MAX_MASKED_SECRETS {
+            return format!(
+                "the reason is withheld, because the endpoint has more than {MAX_MASKED_SECRETS} secrets to mask in it"
+            );
+        }
+        let text = text.trim_start();
+        let (beginning, rest) = text.split_at(text.floor_char_boundary(MAX_MASKED_BYTES));
+        let words = beginning.split(' ').map(|word| match word.split_once('?') {
             Some((url, _)) if url.contains("://") => url,
             _ => word,
         });
+        let text = words.collect::<Vec<_>>().join(" ") + if rest.is_empty() { "" } else { "…" };
+        shorten(
+            &secrets
+                .iter()
+                .fold(text, |text, secret| echo::mask(&text, secret)),
+        )
+    }
+
+    fn secrets(&self) -> impl Iterator<Item = Cow<'_, str>> {
         let plain = [&self.password, &self.token, &self.signing_key]
             .into_iter()
             .flatten();
@@ -27,38 +61,39 @@ impl Endpoint {
         // What follows the scheme, as in `Bearer …`.
         let credentials = (headers.clone())
             .filter_map(|value| Some(value.expose().trim().split_once(' ')?.1.trim()));
-        let parts =
-            ["SharedAccessKey", "AccountKey"].map(|name| ConnectionParts::of(self).get(name));
+        let connection_string = self.connection_string.as_ref().map_or("", Secret::expose);
+        let parts = private_values(connection_string, ';', &ConnectionParts::PUBLIC);
         let login = self.username.as_ref().zip(self.password.as_ref());
         let basic = login.map(|(name, word)| STANDARD.encode(format!("{name}:{}", word.expose())));
-        let in_query = self.secrets_in_query();
-        let secrets = plain
-            .chain(headers)
-            .map(Secret::expose)
-            .chain(credentials)
-            .chain(parts.into_iter().flatten())
-            .chain(basic.as_deref())
-            .chain(in_query.iter().map(String::as_str));
-        let text = words.collect::<Vec<_>>().join(" ");
-        shorten(&secrets.fold(text, |text, secret| echo::mask(&text, secret)))
-    }
-
-    /// What the URL's query has beside its public parameters, decoded.
-    fn secrets_in_query(&self) -> Vec<String> {
         let query = self.url.as_deref().and_then(|url| url.split_once('?'));
-        let pairs = query.into_iter().flat_map(|(_, query)| query.split('&'));
-        let values = pairs.filter_map(|pair| match pair.split_once('=') {
-            Some((name, value)) => (!is_among(name, &PUBLIC_PARAMETERS)).then_some(value),
-            None => Some(pair),
-        });
-        let decode = |value| percent_decode_str(value).decode_utf8_lossy().into_owned();
-        values.map(decode).collect()
+        let signature = ConnectionParts::of(self).get("SharedAccessSignature");
+        let in_queries = [query.map(|(_, query)| query), signature]
+            .into_iter()
+            .flatten()
+            .flat_map(|query| private_values(query, '&', &PUBLIC_PARAMETERS))
+            .map(|value| percent_decode_str(value).decode_utf8_lossy());
+        (plain.chain(headers).map(Secret::expose))
+            .chain(credentials)
+            .chain(parts)
+            .map(Cow::Borrowed)
+            .chain(basic.map(Cow::Owned))
+            .chain(in_queries)
     }
 
-    /// Replaces each mask by the secret that `stored` has in that place.
+    /// Replaces each mask by the secret that `stored` has in that place. No secret follows to another server.
     pub(in crate::routing) fn unmask(&mut self, stored: Option<&Endpoint>) -> Result<(), String> {
+        let has_moved = stored.is_some_and(|stored| !self.stays_with(stored));
         let none = Endpoint::default();
-        let stored = stored.unwrap_or(&none);
+        let unmasked = self.unmask_from(stored.filter(|_| !has_moved).unwrap_or(&none));
+        unmasked.map_err(|Masked(name)| match has_moved {
+            true => format!(
+                "{name:.64} is {MASK}, but the endpoint's server has changed: give the secret again"
+            ),
+            false => format!("{name:.64} is {MASK}, which means unchanged, but none is stored"),
+        })
+    }
+
+    fn unmask_from(&mut self, stored: &Endpoint) -> Result<(), Masked> {
         let plain = [
             ("password", &mut self.password, &stored.password),
             ("token", &mut self.token, &stored.token),
@@ -95,38 +130,56 @@ impl Endpoint {
     }
 }
 
-fn unmasked<'t>(name: &str, given: &'t str, stored: Option<&'t str>) -> Result<&'t str, String> {
-    match stored {
-        _ if given != MASK => Ok(given),
-        Some(stored) => Ok(stored),
-        None => Err(format!(
-            "{name:.64} is {MASK}, which means unchanged, but none is stored"
-        )),
+/// The name of a mask for which no secret is stored.
+struct Masked(String);
+
+fn unmasked<'t>(name: &str, given: &'t str, stored: Option<&'t str>) -> Result<&'t str, Masked> {
+    match given {
+        MASK => stored.ok_or_else(|| Masked(name.to_owned())),
+        _ => Ok(given),
     }
 }
 
 /// For lists of `name=value`. A part without a name is known by its place.
-fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, String> {
-    let pairs =
-        given
-            .split(separator)
-            .enumerate()
-            .map(|(place, pair)| match pair.split_once('=') {
-                Some((name, value)) => {
-                    let stored = ConnectionParts::find(stored, separator, name.trim());
-                    Ok(format!("{name}={}", unmasked(name, value, stored)?))
-                }
-                None => {
-                    let stored = stored
-                        .split(separator)
-                        .nth(place)
-                        .filter(|part| !part.is_empty());
-                    unmasked("a part", pair, stored).map(str::to_owned)
-                }
-            });
-    Ok(pairs
-        .collect::<Result<Vec<_>, String>>()?
-        .join(&separator.to_string()))
+fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, Masked> {
+    let by_place: Vec<_> = stored.split(separator).collect();
+    // Backwards, so that the first of a name counts.
+    let pairs = by_place
+        .iter()
+        .rev()
+        .filter_map(|pair| pair.split_once('='));
+    let by_name: HashMap<_, _> = pairs
+        .map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim()))
+        .collect();
+    let is_given = |part: &&str| !part.is_empty();
+    let pairs = given.split(separator).enumerate().map(|(place, pair)| {
+        let Some((name, value)) = pair.split_once('=') else {
+            let stored = by_place.get(place).copied().filter(is_given);
+            return unmasked("a part", pair, stored).map(str::to_owned);
+        };
+        let stored = by_name.get(&name.trim().to_ascii_lowercase()).copied();
+        Ok(format!(
+            "{name}={}",
+            unmasked(name, value, stored.filter(is_given))?
+        ))
+    });
+    let pairs: Vec<_> = pairs.collect::<Result<_, _>>()?;
+    Ok(pairs.join(&separator.to_string()))
+}
+
+/// The values in a list of `name=value` whose names are not public, and the parts without a name.
+fn private_values<'t>(
+    pairs: &'t str,
+    separator: char,
+    public: &'static [&'static str],
+) -> impl Iterator<Item = &'t str> {
+    let values = pairs
+        .split(separator)
+        .filter_map(|pair| match pair.split_once('=') {
+            Some((name, value)) => (!is_among(name, public)).then_some(value),
+            None => Some(pair),
+        });
+    values.map(str::trim).filter(|value| !value.is_empty())
 }
 
 fn is_among(name: &str, names: &[&str]) -> bool {

@@ -57,10 +57,11 @@ fn secrets_are_never_shown_and_their_masks_mean_unchanged() {
 fn a_template_of_azure_is_read() {
     let stored = first(json!({
         "endpoints": {
-            "serviceBusQueues": null, "serviceBusTopics": [], "cosmosDBSqlContainers": [],
+            "cosmosDBSqlCollections": [], "serviceBusQueues": null, "serviceBusTopics": [], "cosmosDBSqlContainers": [],
             "storageContainers": [{
                 "name": "archive", "connectionString": "AccountName=a;AccountKey=aw==",
-                "containerName": "events", "encoding": "avrodeflate", "authenticationType": "keyBased",
+                "containerName": "events", "encoding": "avrodeflate",
+                "batchFrequencyInSeconds": "60", "maxChunkSizeInBytes": 10485760.0, "startAt": "2026-05-01T11:00:00+0100", "authenticationType": "keyBased",
                 "id": "7", "subscriptionId": "8", "resourceGroup": "g", "identity": null,
             }],
         },
@@ -212,31 +213,37 @@ fn counts_names_and_size_have_their_limits() {
             json!({"endpoints": {"http": [{"name": "n", "url": "http://a", "token": "t".repeat(bytes)}]}}),
         )
     };
-    assert!(sized(MAX_ROUTING_BYTES - 100).is_ok() && sized(MAX_ROUTING_BYTES).is_err());
+    assert!(sized(MAX_ROUTING_BYTES - 200).is_ok() && sized(MAX_ROUTING_BYTES).is_err());
 }
 
 #[test]
-fn stored_bytes_stay_as_they_are() {
-    let stored = first(json!({
-        "endpoints": {"http": [{"name": "e", "url": "http://a/", "token": "t", "isPaused": true}]},
-        "routes": [route("r", "true", "e")],
-        "enrichments": [{"key": "k", "value": "v", "endpointNames": ["e"]}],
-    }));
+fn what_release_0_2_stored_is_read_written_alike_and_not_confined() {
+    let hex = concat!(
+        "01000000000101650109687474703a2f2f612f000000000000000000000000000001017400000000",
+        "00000000000000000001010000000000000001017200010474727565010165010001016b01760101",
+        "650101016501fde81cfbe29d01000001020000000001030301780000000000"
+    );
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+    let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+    let (_, stored): (_, (HubRouting, LaneRecord)) = codec::decode(1, &bytes).unwrap();
+    assert_eq!(codec::encode(1, &stored), bytes);
+    let document = |url| {
+        json!({
+            "endpoints": {"http": [{"name": "e", "url": url, "token": "t", "isPaused": true}]},
+            "routes": [route("r", "true", "e")],
+            "enrichments": [{"key": "k", "value": "v", "endpointNames": ["e"]}],
+        })
+    };
     let lane = LaneRecord {
         next: SequenceNumber(2),
         last_failure: Some((Timestamp(3), Failure::new(FailureKind::NotFound, "x"))),
         ..LaneRecord::default()
     };
-    let bytes = codec::encode(1, &(stored.unwrap(), lane));
-    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(
-        hex,
-        concat!(
-            "01000000000101650109687474703a2f2f612f000000000000000000000000000001017400000000",
-            "00000000000000000001010000000000000001017200010474727565010165010001016b01760101",
-            "650101016501fde81cfbe29d01000001020000000001030301780000000000"
-        )
-    );
+    let fresh = first(document("http://a/")).unwrap();
+    assert_eq!((&stored.0.document, stored.1), (&fresh.document, lane));
+
+    let is_confined = |url| revise(&stored.0, document(url)).unwrap().is_confined("E");
+    assert!(fresh.is_confined("e") && is_confined("http://b/") && !is_confined("http://a/"));
 }
 
 #[test]

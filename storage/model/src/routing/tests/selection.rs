@@ -44,7 +44,27 @@ fn a_body_is_read_when_content_type_and_encoding_say_so() {
         .flat_map(|one| u32::from(one).to_le_bytes())
         .collect();
     let json = Some("application/json");
-    let cases: [(_, _, &[u8], _); 13] = [
+    let cases: [(_, _, &[u8], _); 18] = [
+        (
+            Some("application/json;charset=utf-8"),
+            None,
+            text.as_bytes(),
+            true,
+        ),
+        (
+            Some("application/json; Charset=\"UTF-16\""),
+            Some(""),
+            &utf16,
+            true,
+        ),
+        (
+            Some("application/json;charset=utf-8"),
+            Some("gzip"),
+            text.as_bytes(),
+            false,
+        ),
+        (json, Some("utf8"), text.as_bytes(), true),
+        (json, Some("utf-8"), b"{\"t\":21.5}\0", true),
         (
             Some("Application/JSON"),
             Some("UTF-8"),

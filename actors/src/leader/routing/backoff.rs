@@ -1,0 +1,123 @@
+//! What a lane does after a failure: it records and logs it, and waits.
+
+use std::time::Duration;
+
+use roost_model::routing::{Failure, FailureKind};
+use tokio::time::sleep;
+
+use super::first_event;
+use super::forward::MAX_PROBES;
+use super::lane::{Lane, Notice};
+
+/// The backoff doubles from the first of these to the second.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// For an endpoint that throttles, but has taken a message within [`THROTTLING_GRACE`]. It does not count as failing.
+const THROTTLED_BACKOFF: (Duration, Duration) =
+    (Duration::from_millis(100), Duration::from_secs(2));
+const THROTTLING_GRACE: Duration = Duration::from_secs(30);
+/// The longest backoff that an endpoint may ask for.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
+
+impl Lane {
+    pub(super) async fn back_off(&mut self, mut failure: Failure) {
+        let now = self.leadership.now();
+        let is_only_slow = failure.kind == FailureKind::Throttled
+            && now.since(self.inspect(|record| record.last_success_at)) < THROTTLING_GRACE;
+        if !is_only_slow || self.destination.kind.writes_files() {
+            self.sink = None;
+        }
+        failure.reason = self.destination.endpoint.redact(&failure.reason);
+        let range = if is_only_slow {
+            THROTTLED_BACKOFF
+        } else {
+            BACKOFF
+        };
+        let backoff = backoff(
+            range,
+            self.failures,
+            self.destination.partition.get(),
+            failure.retry_after,
+        );
+        self.metrics.failures.increment(1);
+        if !is_only_slow && self.may_log(Notice::Failure) {
+            let (reason, is_urgent) = (&failure.reason, self.is_near_retention().await);
+            match is_urgent {
+                true => tracing::error!(
+                    reason,
+                    "the endpoint fails, and its oldest message has used up half of its retention"
+                ),
+                false => tracing::warn!(reason, "the endpoint fails; its messages wait"),
+            }
+        }
+        // A new message can show that the endpoint works, and must not wait for the few that it has refused.
+        let probed_to = self
+            .doubt
+            .filter(|doubt| doubt.refusals < MAX_PROBES && failure.retry_after.is_none());
+        let appended = probed_to.map(|doubt| self.until_appended(doubt.probed_to));
+        self.update(|record| {
+            record.note_failure(failure, now);
+            record.failing_since = record.failing_since.filter(|_| !is_only_slow);
+        });
+        self.observe();
+        let new_message = async {
+            sleep(BACKOFF.0).await;
+            match appended {
+                Some(appended) => appended.await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = sleep(backoff) => self.failures += 1,
+            () = new_message => {}
+        }
+    }
+
+    /// Whether the lane is half of the way to losing events, by their age or their size.
+    fn is_near_retention(&self) -> impl Future<Output = bool> + use<> {
+        let (leadership, place, (waiting, half)) =
+            (self.leadership.clone(), self.place(), self.waiting_bytes());
+        async move {
+            let (Some(settings), Ok(Some((_, oldest)))) =
+                (leadership.settings(), first_event(&leadership, place).await)
+            else {
+                return false;
+            };
+            leadership.now().since(oldest) > settings.configuration.retention.age / 2
+                || waiting > half
+        }
+    }
+}
+
+/// Shortened by up to a quarter according to the partition, so that an endpoint's lanes do not all try at once.
+fn backoff(
+    (first, last): (Duration, Duration),
+    earlier_failures: u32,
+    partition: u16,
+    asked: Option<Duration>,
+) -> Duration {
+    let doubled = first.saturating_mul(2u32.saturating_pow(earlier_failures));
+    let own = doubled.min(last) * u32::from(32 - partition % 8) / 32;
+    own.max(asked.unwrap_or_default().min(MAX_RETRY_AFTER))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_backoff_doubles_up_to_a_minute_unless_the_endpoint_asks_for_more() {
+        let seconds = |failures, asked: Option<u64>| {
+            backoff(BACKOFF, failures, 0, asked.map(Duration::from_secs)).as_secs()
+        };
+        assert_eq!(
+            [0, 1, 5, 6, 999].map(|count| seconds(count, None)),
+            [1, 2, 32, 60, 60]
+        );
+        assert_eq!(
+            [0, 90, u64::MAX].map(|asked| seconds(1, Some(asked))),
+            [2, 90, 3600]
+        );
+        assert_eq!(backoff(BACKOFF, 6, 4, None), Duration::from_millis(52_500));
+    }
+}

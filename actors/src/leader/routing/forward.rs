@@ -1,0 +1,244 @@
+//! A lane that sends messages one by one or in batches, and decides whose fault a refusal is.
+//!
+//! A status such as 400 does not say whether the message or the endpoint is wrong. So a refused message keeps the
+//! cursor, and the lane goes on with later ones:
+//!
+//! ```text
+//!  refused ─► a later message is taken, in any partition ─► sent again ─┬─► taken
+//!     │                                                                  └─► refused ─► dead-lettered
+//!     └─────► none is taken ─► the endpoint has failed; after the backoff the first is tried, and further ones
+//! ```
+
+use std::time::Duration;
+
+use roost_model::SequenceNumber;
+use roost_model::routing::{Failure, FailureKind, RoutedMessage};
+use tokio::time::{Instant, sleep_until};
+
+use super::lane::{Doubt, Lane};
+use super::peers;
+use crate::node::sink::Verdict;
+
+/// A lane that has caught up reads once in this time, so that its batches grow with the load.
+const LINGER: Duration = Duration::from_millis(50);
+/// Refusals between two backoffs.
+pub(super) const MAX_PROBES: usize = 100;
+/// A success in another partition proves the endpoint if it is this much later than the first refusal here.
+const PROOF_MARGIN: Duration = Duration::from_secs(1);
+/// A single refused message is dead-lettered without a proof after this time, if the endpoint took a message within
+/// [`RECENT_SUCCESS`] before it and fails nowhere else.
+const SINGLE_REFUSAL_WAIT: Duration = Duration::from_secs(5);
+const RECENT_SUCCESS: Duration = Duration::from_secs(60);
+
+/// The refusals since the last backoff that have no success after them.
+#[derive(Default)]
+struct Round {
+    first: Option<Failure>,
+    count: usize,
+}
+
+/// What became of a batch, beside its dead letters.
+#[derive(Default)]
+pub(super) struct Sent {
+    pub(super) accepted: u64,
+    pub(super) refused: Vec<(RoutedMessage, String)>,
+    pub(super) failure: Option<Failure>,
+}
+
+impl Lane {
+    /// Sends a page; or, while the endpoint refuses everything, up to [`MAX_PROBES`] messages.
+    pub(super) async fn forward(&mut self) -> Result<(), Failure> {
+        let (began, end) = (Instant::now(), self.leadership.reader().bounds().next);
+        let (mut round, mut from) = (Round::default(), self.place());
+        if let Some(doubt) = self.doubt.filter(|doubt| doubt.probed_to > from) {
+            let Some(refusal) = self.retry_first_refused(doubt).await? else {
+                return Ok(());
+            };
+            (round.first, from) = (Some(refusal), doubt.probed_to);
+        }
+        while from < end && round.count < MAX_PROBES {
+            let page = self.select(from..SequenceNumber(u64::MAX)).await?;
+            if round.first.is_none() {
+                self.skip_lost(page.covers.start);
+            }
+            from = page.covers.end;
+            self.forward_page(page.messages, from, &mut round).await?;
+            if round.first.is_none() {
+                break;
+            }
+        }
+        if let Some(refusal) = round.first {
+            return Err(refusal);
+        }
+        self.note_unblocked();
+        if self.place() >= end {
+            sleep_until(began + LINGER).await;
+        }
+        Ok(())
+    }
+
+    async fn forward_page(
+        &mut self,
+        mut pending: Vec<RoutedMessage>,
+        end: SequenceNumber,
+        round: &mut Round,
+    ) -> Result<(), Failure> {
+        let is_blocked_before = round.first.is_some();
+        let (mut held, mut failure): (Vec<RoutedMessage>, _) = (Vec::new(), None);
+        loop {
+            let next = pending.first().map_or(end, |message| message.sequence);
+            if !is_blocked_before {
+                self.advance(
+                    held.iter()
+                        .map(|message| message.sequence)
+                        .fold(next, Ord::min),
+                );
+            }
+            if let Some(doubt) = &mut self.doubt {
+                doubt.probed_to = doubt.probed_to.max(next);
+            }
+            if failure.is_some() || pending.is_empty() || round.count >= MAX_PROBES {
+                return failure.map_or(Ok(()), Err);
+            }
+            let sent = self.send_batch(&mut pending).await;
+            failure = sent.failure;
+            for (message, reason) in sent.refused {
+                self.note_refusal(round, &message, &reason);
+                held.push(message);
+            }
+            if sent.accepted > 0
+                && let Some(doubt) = self.doubt
+            {
+                let last = held.iter().map(|message| message.sequence.next());
+                self.proven_to = last.fold(self.proven_to.max(doubt.probed_to.min(next)), Ord::max);
+                *round = Round::default();
+                pending.append(&mut held);
+                pending.sort_by_key(|message| message.sequence);
+            }
+            self.note_delivered(sent.accepted);
+            if is_blocked_before && round.first.is_none() {
+                // The lane goes back to its cursor.
+                return failure.map_or(Ok(()), Err);
+            }
+        }
+    }
+
+    fn note_refusal(&mut self, round: &mut Round, message: &RoutedMessage, reason: &str) {
+        let first = Doubt {
+            since: self.leadership.now(),
+            refusals: 0,
+            probed_to: self.place(),
+        };
+        self.doubt.get_or_insert(first).refusals += 1;
+        round.count += 1;
+        round.first.get_or_insert_with(|| refusal(message, reason));
+    }
+
+    /// Gives the refusal if the doubt remains. The message goes alone, so that none overtakes it once it is taken.
+    async fn retry_first_refused(&mut self, doubt: Doubt) -> Result<Option<Failure>, Failure> {
+        let mut page = self.select(self.place()..doubt.probed_to).await?;
+        self.skip_lost(page.covers.start);
+        page.messages.truncate(1);
+        self.advance(
+            page.messages
+                .first()
+                .map_or(page.covers.end, |message| message.sequence),
+        );
+        if page.messages.is_empty() {
+            if self.place() >= doubt.probed_to {
+                self.note_unblocked();
+            }
+            return Ok(None);
+        }
+        if self.blames_messages(doubt).await {
+            (self.proven_to, self.doubt) = (doubt.probed_to, None);
+            return Ok(None);
+        }
+        let sent = self.send_batch(&mut page.messages).await;
+        self.note_delivered(sent.accepted);
+        match sent.failure {
+            Some(failure) => Err(failure),
+            None => Ok(sent
+                .refused
+                .first()
+                .map(|(message, reason)| refusal(message, reason))),
+        }
+    }
+
+    fn blames_messages(&self, doubt: Doubt) -> impl Future<Output = bool> + use<> {
+        let (leadership, id) = (self.leadership.clone(), self.id);
+        let own_success = self.inspect(|record| record.last_success_at);
+        async move {
+            let others = peers::of(&leadership, id).await;
+            let is_single = doubt.refusals == 1
+                && !others.is_failing
+                && leadership.now().since(doubt.since) >= SINGLE_REFUSAL_WAIT
+                && doubt.since.since(own_success.max(others.last_success_at)) < RECENT_SUCCESS;
+            is_single || others.last_success_at.since(doubt.since) >= PROOF_MARGIN
+        }
+    }
+
+    /// Sends the first messages, and leaves those in `pending` that have failed or were not tried.
+    pub(super) async fn send_batch(&mut self, pending: &mut Vec<RoutedMessage>) -> Sent {
+        if !self.admit(&pending[0]) {
+            pending.remove(0);
+            return Sent::default();
+        }
+        let offered = self.count_fitting(&pending[..pending.len().min(self.window.size())]);
+        let was_connected = self.sink.is_some();
+        let (mut sent, mut attempted, mut again) = (Sent::default(), 0, Vec::new());
+        let verdicts = self
+            .send(&pending[..offered])
+            .await
+            .unwrap_or_else(|failure| {
+                (sent.failure, attempted) = (Some(failure), offered);
+                Vec::new()
+            });
+        let answered = verdicts.len().min(offered);
+        for (message, verdict) in pending.drain(..answered).zip(verdicts) {
+            attempted += usize::from(verdict != Verdict::Unsent);
+            match verdict {
+                Verdict::Accepted => {
+                    self.settled.insert(message.sequence);
+                    sent.accepted += 1;
+                }
+                Verdict::Refused(reason) if message.sequence >= self.proven_to => {
+                    sent.refused.push((message, reason))
+                }
+                Verdict::Refused(reason) | Verdict::Unfit(reason) => {
+                    self.dead_letter(&message, &reason)
+                }
+                Verdict::Failed(failure) => {
+                    if sent
+                        .failure
+                        .as_ref()
+                        .is_none_or(|first| first.retry_after < failure.retry_after)
+                    {
+                        sent.failure = Some(failure);
+                    }
+                    again.push(message);
+                }
+                Verdict::Unsent => again.push(message),
+            }
+        }
+        pending.splice(..0, again);
+        match &sent.failure {
+            Some(failure) => self.window.shrink(attempted, failure.kind),
+            None => self.window.grow(),
+        }
+        // The endpoint may have closed a connection that was idle, so a new one is tried at once.
+        sent.failure
+            .take_if(|failure| was_connected && failure.kind == FailureKind::Transient);
+        sent
+    }
+}
+
+fn refusal(message: &RoutedMessage, reason: &str) -> Failure {
+    Failure::new(
+        FailureKind::InternalError,
+        format!(
+            "event {} is refused, and no later one was taken: {reason}",
+            message.id()
+        ),
+    )
+}

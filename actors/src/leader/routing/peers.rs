@@ -1,0 +1,59 @@
+//! How an endpoint fares in the hub's other partitions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_model::routing::LaneId;
+use roost_model::{PartitionId, Timestamp};
+use tokio::time::Instant;
+
+use crate::ask;
+use crate::leader::Leadership;
+use crate::wire::routing::ReadLanes;
+
+/// The answers serve all lanes of a partition for this time.
+const CACHE_LIFETIME: Duration = Duration::from_secs(2);
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Of the partitions that have answered.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Peers {
+    pub(super) last_success_at: Timestamp,
+    pub(super) is_failing: bool,
+}
+
+pub(super) type PeerCache = tokio::sync::Mutex<Option<(Instant, BTreeMap<LaneId, Peers>)>>;
+
+pub(super) async fn of(leadership: &Leadership, lane: LaneId) -> Peers {
+    let mut cache = leadership.state.lanes.peers.lock().await;
+    cache.take_if(|(at, _)| at.elapsed() >= CACHE_LIFETIME);
+    if cache.is_none() {
+        let all = ask_all(leadership).await;
+        *cache = Some((Instant::now(), all));
+    }
+    let known = cache.as_ref().and_then(|(_, all)| all.get(&lane));
+    known.copied().unwrap_or_default()
+}
+
+async fn ask_all(leadership: &Leadership) -> BTreeMap<LaneId, Peers> {
+    let context = &leadership.context;
+    let count = context
+        .meta
+        .borrow()
+        .units
+        .get(&context.hub.id())
+        .map_or(0, |hub| hub.placement.len());
+    let others = (0..count as u16)
+        .map(PartitionId)
+        .filter(|other| *other != leadership.partition());
+    let answers =
+        join_all(others.map(|other| ask::leader(context, other, ReadLanes, ASK_TIMEOUT))).await;
+    let mut all = BTreeMap::<_, Peers>::new();
+    for report in answers.into_iter().flatten().flatten() {
+        let peers = all.entry(report.id).or_default();
+        peers.last_success_at = peers.last_success_at.max(report.record.last_success_at);
+        peers.is_failing |= report.record.failing_since.is_some();
+    }
+    all
+}

@@ -1,0 +1,141 @@
+//! Checks each frame of a server with the hub's own bounded decoder before the client library gets it: that one
+//! recurses without a limit.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use roost_amqp::codec::{Decode as _, DecodeError, Reader, Value};
+use roost_model::routing::{Failure, FailureKind};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// The size of a protocol header, and of a frame without a body [2.3.1].
+const HEADER_BYTES: usize = 8;
+/// A sender gets performatives only, which are small.
+const MAX_FRAME_BYTES: usize = 64 << 10;
+
+#[derive(Debug, thiserror::Error)]
+enum BadFrame {
+    #[error(
+        "the server sent a frame of {0} bytes, expected {HEADER_BYTES} to {MAX_FRAME_BYTES}; it may not speak AMQP 1.0 here"
+    )]
+    Size(usize),
+    #[error("the server sent a frame with an extended header")]
+    Offset,
+    #[error("the server sent a frame that cannot be decoded: {0}")]
+    Body(DecodeError),
+    #[error("the server sent a frame with more than a performative")]
+    Payload,
+}
+
+/// Why the stream has ended the connection. The library does not pass that on.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Fault(Arc<OnceLock<String>>);
+
+#[derive(Debug)]
+pub(super) struct CheckedFrames<S> {
+    stream: S,
+    unchecked: BytesMut,
+    checked: Bytes,
+    fault: Fault,
+}
+
+impl Fault {
+    /// The stream's own reason if it has one, else the library's.
+    pub(super) fn or(&self, failure: Failure) -> Failure {
+        (self.0.get()).map_or(failure, |reason| {
+            Failure::new(FailureKind::InternalError, reason)
+        })
+    }
+}
+
+impl<S> CheckedFrames<S> {
+    pub(super) fn new(stream: S, fault: Fault) -> Self {
+        Self {
+            stream,
+            unchecked: BytesMut::new(),
+            checked: Bytes::new(),
+            fault,
+        }
+    }
+
+    /// Takes the next frame or protocol header, if it has come whole.
+    fn next_frame(&mut self) -> Result<Option<Bytes>, BadFrame> {
+        let Some(mut header) = self.unchecked.get(..HEADER_BYTES) else {
+            return Ok(None);
+        };
+        if header.starts_with(b"AMQP") {
+            return Ok(Some(self.unchecked.split_to(HEADER_BYTES).freeze()));
+        }
+        let (size, offset) = (header.get_u32() as usize, usize::from(header.get_u8()) * 4);
+        if !(HEADER_BYTES..=MAX_FRAME_BYTES).contains(&size) {
+            return Err(BadFrame::Size(size));
+        }
+        if offset != HEADER_BYTES {
+            return Err(BadFrame::Offset);
+        }
+        if self.unchecked.len() < size {
+            return Ok(None);
+        }
+        let frame = self.unchecked.split_to(size).freeze();
+        let body = frame.slice(HEADER_BYTES..);
+        if !body.is_empty() {
+            let mut reader = Reader::new(&body);
+            Value::decode(&mut reader).map_err(BadFrame::Body)?;
+            if reader.remaining() > 0 {
+                return Err(BadFrame::Payload);
+            }
+        }
+        Ok(Some(frame))
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for CheckedFrames<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        while self.checked.is_empty() {
+            match self.next_frame() {
+                Ok(Some(frame)) => self.checked = frame,
+                Ok(None) => {
+                    let mut space = [0; 4096];
+                    let mut read = ReadBuf::new(&mut space);
+                    ready!(Pin::new(&mut self.stream).poll_read(context, &mut read))?;
+                    if read.filled().is_empty() {
+                        return Poll::Ready(Ok(()));
+                    }
+                    self.unchecked.extend_from_slice(read.filled());
+                }
+                Err(bad) => {
+                    self.fault.0.get_or_init(|| bad.to_string());
+                    return Poll::Ready(Err(io::Error::other(bad.to_string())));
+                }
+            }
+        }
+        let count = self.checked.len().min(buffer.remaining());
+        buffer.put_slice(&self.checked.split_to(count));
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for CheckedFrames<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,81 @@
+//! A routed message as a message of AMQP.
+
+use fe2o3_amqp::types::messaging::{
+    ApplicationProperties, Data, Header, Message, MessageAnnotations, Properties,
+};
+use fe2o3_amqp::types::primitives::Timestamp;
+use roost_model::routing::{EndpointKind, RoutedMessage};
+use roost_model::{HubName, SystemProperty};
+
+use crate::forms::{authentication, global_id, headers};
+
+/// Source: Azure documentation, "Service Bus quotas". Its refusal looks like a passing error.
+const MAX_PROPERTY_BYTES: usize = 32 << 10;
+const MAX_PROPERTIES_BYTES: usize = 64 << 10;
+
+#[derive(Debug, thiserror::Error)]
+#[error("its properties exceed the limits of Service Bus: 32 KiB for one, 64 KiB for all")]
+pub(super) struct PropertiesTooLarge;
+
+pub(super) fn of(
+    hub: &HubName,
+    kind: EndpointKind,
+    message: &RoutedMessage,
+) -> Result<Message<Data>, PropertiesTooLarge> {
+    let system = |name| message.event.system_property(name);
+    let id =
+        system(SystemProperty::MessageId).map_or_else(|| global_id(hub, message), str::to_owned);
+    // These two are symbols, which hold ASCII only.
+    let symbol = |name| system(name).filter(|text| text.is_ascii()).map(Into::into);
+    let properties = Properties {
+        message_id: Some(id.into()),
+        correlation_id: system(SystemProperty::CorrelationId).map(|id| id.to_owned().into()),
+        content_type: symbol(SystemProperty::ContentType),
+        content_encoding: symbol(SystemProperty::ContentEncoding),
+        ..Properties::default()
+    };
+    let mut application = headers(hub, message);
+    for (name, value) in authentication(message) {
+        application.push((name, value));
+    }
+    let sizes = || {
+        application
+            .iter()
+            .map(|(name, value)| name.len() + value.len())
+    };
+    if matches!(
+        kind,
+        EndpointKind::ServiceBusQueues | EndpointKind::ServiceBusTopics
+    ) && (sizes().any(|size| size > MAX_PROPERTY_BYTES)
+        || sizes().sum::<usize>() > MAX_PROPERTIES_BYTES)
+    {
+        return Err(PropertiesTooLarge);
+    }
+    // Event Hubs and Service Bus keep the order within a partition key.
+    let mut annotations =
+        MessageAnnotations::builder().insert("x-opt-partition-key", message.sender.device.as_str());
+    if kind == EndpointKind::EventHubs {
+        // The clients of Event Hubs take system properties from the annotations.
+        let time = Timestamp::from_milliseconds(message.enqueued_at.as_millis().cast_signed());
+        annotations = annotations
+            .insert("iothub-enqueuedtime", time)
+            .insert("iothub-message-source", message.source.name());
+        for (name, value) in application
+            .iter()
+            .filter(|(name, _)| name.starts_with("iothub-connection-"))
+        {
+            annotations = annotations.insert(*name, value.to_string());
+        }
+    }
+    let application = (application.into_iter())
+        .fold(ApplicationProperties::builder(), |all, (name, value)| {
+            all.insert(name, value.into_owned())
+        });
+    Ok(Message::builder()
+        .header(Header::builder().durable(true).build())
+        .message_annotations(annotations.build())
+        .properties(properties)
+        .application_properties(application.build())
+        .data(message.event.body.to_vec())
+        .build())
+}

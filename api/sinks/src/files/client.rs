@@ -1,0 +1,102 @@
+//! The HTTP client under the library of object stores. It dials as the node allows, limits answers, and retries a part.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use http::header::IF_NONE_MATCH;
+use http::{HeaderValue, Method, StatusCode};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
+
+/// The most that is read of a file with one request.
+pub(super) const MAX_RANGE_BYTES: usize = 2 << 20;
+/// The limit of every other answer; that of an error is cut there.
+const MAX_ANSWER_BYTES: usize = 16 << 10;
+/// Before each further attempt at a part. A file has up to 63 parts, and the lane would begin it anew.
+const PART_BACKOFFS: [Duration; 3] = [
+    Duration::from_millis(250),
+    Duration::from_secs(1),
+    Duration::from_secs(4),
+];
+
+#[derive(Debug, Clone)]
+pub(super) struct StoreClient {
+    inner: HttpClient,
+    /// Whether the store takes a condition on the request that completes an upload, which the library cannot set.
+    completes_conditionally: bool,
+}
+
+impl StoreClient {
+    pub(super) fn new(client: reqwest::Client, completes_conditionally: bool) -> Self {
+        Self {
+            inner: HttpClient::new(client),
+            completes_conditionally,
+        }
+    }
+
+    async fn execute(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (head, body) = self.inner.execute(request).await?.into_parts();
+        let limit = match head.status {
+            StatusCode::PARTIAL_CONTENT => MAX_RANGE_BYTES,
+            _ => MAX_ANSWER_BYTES,
+        };
+        let (mut chunks, mut bytes) = (body.bytes_stream(), Vec::new());
+        while bytes.len() <= limit
+            && let Some(chunk) = chunks.next().await
+        {
+            bytes.extend_from_slice(&chunk?);
+        }
+        if bytes.len() > limit && head.status.is_success() {
+            let error = std::io::Error::other(format!("the server's answer exceeds {limit} bytes"));
+            return Err(HttpError::new(HttpErrorKind::Decode, error));
+        }
+        bytes.truncate(limit);
+        Ok(HttpResponse::from_parts(head, bytes.into()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for StoreClient {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let has = |parameter| {
+            request
+                .uri()
+                .query()
+                .is_some_and(|query| query.contains(parameter))
+        };
+        if request.method() == Method::PUT && (has("partNumber=") || has("blockid=")) {
+            for backoff in PART_BACKOFFS {
+                match self.execute(request.clone()).await {
+                    Ok(answer) if !may_pass(answer.status()) => return Ok(answer),
+                    _ => tokio::time::sleep(backoff).await,
+                }
+            }
+        } else if self.completes_conditionally
+            && request.method() == Method::POST
+            && has("uploadId=")
+        {
+            let mut conditional = request.clone();
+            conditional
+                .headers_mut()
+                .insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
+            let answer = self.execute(conditional).await?;
+            if answer.status() != StatusCode::NOT_IMPLEMENTED {
+                return Ok(answer);
+            }
+        }
+        self.execute(request).await
+    }
+}
+
+impl HttpConnector for StoreClient {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+/// Whether the same request may get through later.
+fn may_pass(status: StatusCode) -> bool {
+    status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
+}

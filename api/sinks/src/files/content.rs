@@ -1,0 +1,102 @@
+//! The bytes of a file. They depend on its messages alone, not on how these come in pages, so that the next leader
+//! knows its predecessor's file by them.
+
+use std::fmt::Write as _;
+
+use ring::digest::{Context, Digest, SHA256};
+use roost_model::routing::{Encoding, RoutedMessage};
+
+use super::avro::Container;
+use crate::forms::{JsonRecord, write_json};
+
+/// As many bytes of a digest go into a name.
+const NAME_DIGEST_BYTES: usize = 8;
+
+pub(super) struct Encoder {
+    /// None for JSON lines.
+    avro: Option<Container>,
+    digest: Context,
+    bytes: u64,
+}
+
+/// The size and the digest of what was encoded.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Content {
+    pub(super) bytes: u64,
+    digest: Digest,
+}
+
+impl Encoder {
+    pub(super) fn new(encoding: Encoding, name: &str) -> Self {
+        Self {
+            avro: (encoding != Encoding::Json)
+                .then(|| Container::new(name, encoding == Encoding::AvroDeflate)),
+            digest: Context::new(&SHA256),
+            bytes: 0,
+        }
+    }
+
+    /// The next bytes of the file. Avro holds back what does not fill a block.
+    pub(super) fn encode(&mut self, messages: &[RoutedMessage]) -> Vec<u8> {
+        let mut out = Vec::new();
+        for message in messages {
+            match &mut self.avro {
+                Some(avro) => avro.push(message, &mut out),
+                None => {
+                    write_json(&mut out, &JsonRecord::of(message));
+                    out.push(b'\n');
+                }
+            }
+        }
+        self.count(out)
+    }
+
+    /// The last bytes of the file.
+    pub(super) fn flush(&mut self) -> Vec<u8> {
+        let mut out = Vec::new();
+        if let Some(avro) = &mut self.avro {
+            avro.end_block(&mut out);
+        }
+        self.count(out)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn content(&self) -> Content {
+        Content {
+            bytes: self.bytes,
+            digest: self.digest.clone().finish(),
+        }
+    }
+
+    fn count(&mut self, out: Vec<u8>) -> Vec<u8> {
+        self.digest.update(&out);
+        self.bytes += out.len() as u64;
+        out
+    }
+}
+
+impl Content {
+    /// Whether `read` was given these bytes.
+    pub(super) fn matches(&self, read: Context) -> bool {
+        read.finish().as_ref() == self.digest.as_ref()
+    }
+}
+
+/// A file's name with the digest of this content before its extension, instead of any other; or without one.
+pub(super) fn name_with(name: &str, content: Option<&Content>) -> String {
+    let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
+    // Without a digest a stem ends with a dash and an event's number.
+    let is_digest = |end: &str| end.len() == 2 * NAME_DIGEST_BYTES && !end.contains('-');
+    let plain = stem.rsplit_once('_').filter(|(_, end)| is_digest(end));
+    let mut stem = plain.map_or(stem, |(plain, _)| plain).to_owned();
+    if let Some(content) = content {
+        stem.push('_');
+        for byte in &content.digest.as_ref()[..NAME_DIGEST_BYTES] {
+            let _ = write!(stem, "{byte:02x}");
+        }
+    }
+    format!("{stem}.{extension}")
+}

@@ -1,0 +1,183 @@
+//! A file below the node's `routing.folder`. It is written as `name#1`, and linked to its name when it is whole.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ring::digest::{Context, SHA256};
+use roost_actors::sink::Confinement;
+use roost_model::routing::{Failure, FailureKind};
+use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
+
+use super::content::Content;
+use crate::failure::transient;
+
+/// The file in a further hub's folder that has the hub's identity.
+const OWNER_FILE: &str = ".roost-hub";
+
+/// Dropping it removes the staged name.
+pub(super) struct StagedFile(Arc<Staged>);
+
+struct Staged {
+    file: File,
+    staged: PathBuf,
+    path: PathBuf,
+}
+
+impl StagedFile {
+    /// `root` is not created: a share that is not mounted must not be replaced by the local disk.
+    pub(super) async fn create(
+        root: PathBuf,
+        hub: String,
+        name: String,
+        confinement: Option<Confinement>,
+    ) -> Result<Self, Failure> {
+        let created = spawn_blocking(move || {
+            let mut folder = root;
+            enter(&mut folder, &hub)?;
+            if let Some(confinement) = &confinement {
+                claim(&folder, confinement)?;
+            }
+            let (folders, name) = name.rsplit_once('/').unwrap_or(("", &name));
+            for part in folders.split_terminator('/') {
+                enter(&mut folder, part)?;
+            }
+            let mut number = 0;
+            loop {
+                number += 1;
+                let (staged, path) = (folder.join(format!("{name}#{number}")), folder.join(name));
+                match File::create_new(&staged) {
+                    Ok(file) => return Ok(Self(Arc::new(Staged { file, staged, path }))),
+                    Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+                    Err(error) => return Err(failure(&staged, &error)),
+                }
+            }
+        });
+        created.await.map_err(transient)?
+    }
+
+    pub(super) async fn write(&self, bytes: Vec<u8>) -> Result<(), Failure> {
+        self.run(move |it| (&it.file).write_all(&bytes)).await
+    }
+
+    /// False if the name is taken.
+    pub(super) async fn publish(&self) -> Result<bool, Failure> {
+        self.run(|it| {
+            it.file.sync_all()?;
+            match fs::hard_link(&it.staged, &it.path) {
+                Ok(()) => fs::remove_file(&it.staged)?,
+                Err(_) if it.path.try_exists()? => return Ok(false),
+                // Some shares have no links.
+                Err(_) => fs::rename(&it.staged, &it.path)?,
+            }
+            sync_parent(&it.path).map(|()| true)
+        })
+        .await
+    }
+
+    pub(super) async fn existing_begins_with(&self, content: Content) -> Result<bool, Failure> {
+        self.run(move |it| {
+            let (mut existing, mut read) = (
+                File::open(&it.path)?.take(content.bytes),
+                Context::new(&SHA256),
+            );
+            let mut buffer = vec![0; 64 << 10];
+            while let count @ 1.. = existing.read(&mut buffer)? {
+                read.update(&buffer[..count]);
+            }
+            // Its writer may have died before the name was durable.
+            sync_parent(&it.path).map(|()| content.matches(read))
+        })
+        .await
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Staged) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let staged = Arc::clone(&self.0);
+        let done = spawn_blocking(move || work(&staged))
+            .await
+            .map_err(transient)?;
+        done.map_err(|error| failure(&self.0.path, &error))
+    }
+}
+
+impl Drop for StagedFile {
+    fn drop(&mut self) {
+        use std::os::unix::fs::MetadataExt as _;
+        let it = Arc::clone(&self.0);
+        // Once it is published, the staged name may be another writer's.
+        let remove = move || match fs::metadata(&it.staged)?.ino() == it.file.metadata()?.ino() {
+            true => fs::remove_file(&it.staged),
+            false => Ok(()),
+        };
+        if let Ok(runtime) = Handle::try_current() {
+            runtime.spawn_blocking(remove);
+        }
+    }
+}
+
+/// Steps into a folder, which is made durably if it is missing.
+fn enter(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
+    folder.push(name);
+    match fs::create_dir(&folder).and_then(|()| sync_parent(folder)) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(failure(folder, &error)),
+        _ => Ok(()),
+    }
+}
+
+/// Marks a further hub's folder as its own, unless it is somebody else's: an owner chooses the hub's name.
+fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
+    let Some(identity) = confinement
+        .identity
+        .map(|identity| identity.as_millis().to_string())
+    else {
+        return Ok(());
+    };
+    let path = folder.join(OWNER_FILE);
+    let is_own = || -> io::Result<bool> {
+        let has_content = fs::read_dir(folder)?
+            .flatten()
+            .any(|entry| entry.file_name() != OWNER_FILE);
+        let owner = match fs::read_to_string(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+            owner => owner?,
+        };
+        if !owner.is_empty() || has_content && confinement.is_enforced {
+            return Ok(owner.trim() == identity);
+        }
+        // The lanes of one hub may do this at once, and all write the same.
+        let mut file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&path)?;
+        file.write_all(identity.as_bytes())?;
+        file.sync_all()
+            .and_then(|()| sync_parent(&path))
+            .map(|()| true)
+    };
+    match is_own().map_err(|error| failure(&path, &error))? {
+        true => Ok(()),
+        false => confinement.violate(&format!(
+            "the folder of this hub's name in routing.folder belongs to another hub; \
+             the operator can move it away, or hand it over by writing {identity} into its file {OWNER_FILE}"
+        )),
+    }
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(path.parent().unwrap_or(path))?.sync_all()
+}
+
+fn failure(path: &Path, error: &io::Error) -> Failure {
+    let kind = match error.kind() {
+        ErrorKind::NotFound => FailureKind::NotFound,
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => FailureKind::Unauthorized,
+        _ => FailureKind::Transient,
+    };
+    Failure::new(kind, format!("cannot write {}: {error}", path.display()))
+}

@@ -1,0 +1,150 @@
+//! A file in S3, Azure or Google: one request, or an upload in parts.
+
+use std::sync::Arc;
+
+use object_store::path::Path;
+use object_store::{Error, MultipartUpload, ObjectStore, ObjectStoreExt as _, PutMode};
+use ring::digest::{Context, SHA256};
+use roost_model::routing::{Failure, FailureKind};
+use tokio::runtime::Handle;
+
+use super::client::MAX_RANGE_BYTES;
+use super::content::Content;
+use crate::failure::{Deadline, describe, transient};
+
+/// A smaller file is one request. S3 wants at least 5 MiB in a part, and some stores parts of one size.
+const PART_BYTES: usize = 8 << 20;
+
+/// Dropping it aborts an upload that is not complete.
+pub(super) struct Upload {
+    store: Arc<dyn ObjectStore>,
+    path: Path,
+    buffer: Vec<u8>,
+    parts: Option<Box<dyn MultipartUpload>>,
+}
+
+impl Upload {
+    pub(super) fn new(store: Arc<dyn ObjectStore>, path: &str) -> Result<Self, Failure> {
+        Ok(Self {
+            store,
+            path: Path::parse(path).map_err(transient)?,
+            buffer: Vec::new(),
+            parts: None,
+        })
+    }
+
+    pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.buffer.extend_from_slice(bytes);
+        while self.buffer.len() >= PART_BYTES {
+            let rest = self.buffer.split_off(PART_BYTES);
+            let part = std::mem::replace(&mut self.buffer, rest);
+            let parts = match self.parts.take() {
+                Some(parts) => parts,
+                None => self
+                    .store
+                    .put_multipart(&self.path)
+                    .await
+                    .map_err(failure)?,
+            };
+            self.parts
+                .insert(parts)
+                .put_part(part.into())
+                .await
+                .map_err(failure)?;
+        }
+        Ok(())
+    }
+
+    /// False if the name is taken. It asks first, because not every store honours a condition on every write.
+    pub(super) async fn publish(&mut self) -> Result<bool, Failure> {
+        let rest = std::mem::take(&mut self.buffer);
+        if let Some(parts) = self.parts.as_mut().filter(|_| !rest.is_empty()) {
+            parts.put_part(rest.clone().into()).await.map_err(failure)?;
+        }
+        let is_known_free = match self.store.head(&self.path).await {
+            Ok(_) => return Ok(false),
+            Err(Error::NotFound { .. }) => true,
+            // Credentials that can only write depend on the condition.
+            Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => false,
+            Err(error) if self.parts.is_some() => return Err(failure(error)),
+            // The answer to the write has a reason, which that to HEAD has not.
+            Err(_) => false,
+        };
+        let written = match &mut self.parts {
+            Some(parts) => parts.complete().await,
+            None => {
+                let payload = object_store::PutPayload::from(rest);
+                match self
+                    .store
+                    .put_opts(&self.path, payload.clone(), PutMode::Create.into())
+                    .await
+                {
+                    Err(error)
+                        if is_known_free && describe(&error).contains("501 Not Implemented") =>
+                    {
+                        self.store.put(&self.path, payload).await
+                    }
+                    written => written,
+                }
+            }
+        };
+        match written {
+            Ok(_) => self.parts = None,
+            Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => return Ok(false),
+            Err(error) => return Err(failure(error)),
+        }
+        Ok(true)
+    }
+
+    /// None if the credentials cannot read.
+    pub(super) async fn existing_begins_with(
+        &mut self,
+        content: &Content,
+    ) -> Result<Option<bool>, Failure> {
+        let size = match self.store.head(&self.path).await {
+            Ok(existing) => existing.size,
+            Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => return Ok(None),
+            Err(error) => return Err(failure(error)),
+        };
+        if size < content.bytes {
+            return Ok(Some(false));
+        }
+        let mut read = Context::new(&SHA256);
+        for start in (0..content.bytes).step_by(MAX_RANGE_BYTES) {
+            let range = start..content.bytes.min(start + MAX_RANGE_BYTES as u64);
+            read.update(
+                &self
+                    .store
+                    .get_range(&self.path, range)
+                    .await
+                    .map_err(failure)?,
+            );
+        }
+        Ok(Some(content.matches(read)))
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        if let Some((mut parts, runtime)) = self.parts.take().zip(Handle::try_current().ok()) {
+            runtime.spawn(
+                Deadline::start().limit(async move { parts.abort().await.map_err(failure) }),
+            );
+        }
+    }
+}
+
+/// S3, Azure and Google explain a refusal in XML, of which code and message are kept.
+pub(super) fn failure(error: Error) -> Failure {
+    let kind = match error {
+        Error::NotFound { .. } => FailureKind::NotFound,
+        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => FailureKind::Unauthorized,
+        _ => FailureKind::Transient,
+    };
+    let text = describe(&error);
+    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    match element("Code").zip(element("Message")) {
+        Some((code, message)) => Failure::new(kind, format!("{code}: {message}")),
+        None => Failure::new(kind, &text),
+    }
+}

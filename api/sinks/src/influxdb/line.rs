@@ -1,0 +1,182 @@
+//! A message as a line of InfluxDB's protocol.
+
+use std::fmt::Write as _;
+
+use roost_model::routing::RoutedMessage;
+use serde_json::Value as Json;
+
+/// A body with long names around many values would grow without bound, since each field repeats its path.
+const MAX_LINE_BYTES: usize = 1 << 20;
+const NANOS_PER_MILLI: u64 = 1_000_000;
+/// A float holds every whole number up to it.
+const MAX_EXACT: f64 = (1u64 << 53) as f64;
+/// No field and no enrichment gets one of these names. InfluxDB keeps `time` for itself.
+const RESERVED: [&str; 3] = ["deviceId", "moduleId", "time"];
+
+/// Why a message makes no point.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NoPoint {
+    #[error("its body is not JSON")]
+    NotJson,
+    #[error("its body has no number, text or truth value")]
+    NoValue,
+    #[error("its fields take more than 1 MiB")]
+    TooLong,
+}
+
+struct Fields<'m> {
+    /// Each with a comma before it.
+    written: String,
+    path: String,
+    tags: Vec<&'m str>,
+}
+
+/// The sender and the enrichments are its tags. The nanoseconds of its time come from the sequence number, so that a
+/// repeat replaces the point and no two events share one.
+pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, NoPoint> {
+    let text = message.text().ok_or(NoPoint::NotJson)?;
+    let body: Json = serde_json::from_str(&text).map_err(|_| NoPoint::NotJson)?;
+    let mut line = escape(measurement, ", ");
+    let module = message.sender.module.as_ref();
+    let sender = [
+        ("deviceId".to_owned(), message.sender.device.as_str()),
+        (
+            "moduleId".to_owned(),
+            module.map_or("", |module| module.as_str()),
+        ),
+    ];
+    let keys = || message.enrichments.iter().map(|(key, _)| key.as_str());
+    let enrichments = message.enrichments.iter().map(|(key, value)| {
+        let mut name = key.clone();
+        while RESERVED.contains(&name.as_str()) || name != *key && keys().any(|other| other == name)
+        {
+            name.push('_');
+        }
+        (name, value.as_str())
+    });
+    let tags: Vec<_> = sender.into_iter().chain(enrichments).collect();
+    for (key, value) in tags.iter().filter(|(_, value)| !value.is_empty()) {
+        let _ = write!(line, ",{}={}", escape(key, ",= "), escape(value, ",= "));
+    }
+    let mut fields = Fields {
+        written: String::new(),
+        path: String::new(),
+        tags: tags
+            .iter()
+            .map(|(key, _)| key.as_str())
+            .chain(RESERVED)
+            .collect(),
+    };
+    let quoted = quote_long_integers(&text).and_then(|text| serde_json::from_str(&text).ok());
+    fields.write(&body, quoted.as_ref().unwrap_or(&Json::Null))?;
+    let fields = fields.written.strip_prefix(',').ok_or(NoPoint::NoValue)?;
+    let nanos = message
+        .enqueued_at
+        .as_millis()
+        .saturating_mul(NANOS_PER_MILLI);
+    let time = nanos.saturating_add(message.sequence.get() % NANOS_PER_MILLI);
+    let _ = writeln!(line, " {fields} {time}");
+    Ok(line)
+}
+
+impl Fields<'_> {
+    /// All numbers are floats: a field has one type, and devices write 20 for 20.0. `quoted` is the same value with
+    /// its long integers as strings, which are written beside their floats.
+    fn write(&mut self, value: &Json, quoted: &Json) -> Result<(), NoPoint> {
+        match value {
+            Json::Object(members) => (members.iter())
+                .try_for_each(|(name, value)| self.write_below(name, value, &quoted[name])),
+            Json::Array(items) => (items.iter().enumerate()).try_for_each(|(index, value)| {
+                self.write_below(&index.to_string(), value, &quoted[index])
+            }),
+            Json::Null => Ok(()),
+            Json::String(text) => {
+                let text = text
+                    .replace('\\', r"\\")
+                    .replace('"', "\\\"")
+                    .replace('\n', r"\n");
+                self.write_one("", &format!("\"{text}\""))
+            }
+            Json::Bool(_) | Json::Number(_) => {
+                self.write_one("", &value.to_string())?;
+                match quoted.is_string() {
+                    true => self.write_one("_text", &quoted.to_string()),
+                    false => Ok(()),
+                }
+            }
+        }
+    }
+
+    fn write_below(&mut self, name: &str, value: &Json, quoted: &Json) -> Result<(), NoPoint> {
+        let length = self.path.len();
+        if length > 0 {
+            self.path.push('.');
+        }
+        self.path.push_str(name);
+        self.write(value, quoted)?;
+        self.path.truncate(length);
+        Ok(())
+    }
+
+    /// A field that had the name of a tag would hide the tag from queries.
+    fn write_one(&mut self, suffix: &str, value: &str) -> Result<(), NoPoint> {
+        let path = if self.path.is_empty() {
+            "value"
+        } else {
+            &self.path
+        };
+        let mut key = format!("{path}{suffix}");
+        while self.tags.contains(&key.as_str()) {
+            key.push('_');
+        }
+        let _ = write!(self.written, ",{}={value}", escape(&key, ",= "));
+        match self.written.len() > MAX_LINE_BYTES {
+            true => Err(NoPoint::TooLong),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Valid JSON with quotes around the integers that a float may round. None if it has no such integer.
+fn quote_long_integers(json: &str) -> Option<String> {
+    let (bytes, mut quoted) = (json.as_bytes(), String::new());
+    let (mut at, mut copied, mut is_in_string) = (0, 0, false);
+    while let Some(byte) = bytes.get(at) {
+        let start = at;
+        at += 1;
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => at += 1,
+            b'-' | b'0'..=b'9' if !is_in_string => {
+                at += bytes[at..]
+                    .iter()
+                    .take_while(|byte| b"0123456789.eE+-".contains(byte))
+                    .count();
+                let number = &json[start..at];
+                if number.len() > 15
+                    && !number.contains(['.', 'e', 'E'])
+                    && number
+                        .parse()
+                        .is_ok_and(|number: f64| number.abs() >= MAX_EXACT)
+                {
+                    let _ = write!(quoted, "{}\"{number}\"", &json[copied..start]);
+                    copied = at;
+                }
+            }
+            _ => {}
+        }
+    }
+    (copied > 0).then(|| quoted + &json[copied..])
+}
+
+/// The protocol cannot write a line break or a final backslash in a name, so both kinds become `_`.
+fn escape(name: &str, special: &str) -> String {
+    name.chars().fold(String::new(), |mut text, character| {
+        if special.contains(character) {
+            text.push('\\');
+        }
+        let is_unwritable = character == '\\' || character.is_control();
+        text.push(if is_unwritable { '_' } else { character });
+        text
+    })
+}

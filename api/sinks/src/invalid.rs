@@ -1,0 +1,47 @@
+//! Why an endpoint's settings are of no use to its protocol.
+
+use roost_model::routing::{Endpoint, Failure, FailureKind};
+use url::Url;
+
+/// It never holds a secret.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum InvalidSetting {
+    #[error("invalid {field}: {requirement}")]
+    Value {
+        field: &'static str,
+        requirement: String,
+    },
+    #[error("{0} needs {1}")]
+    Needs(&'static str, &'static str),
+    #[error("give only one of {0}")]
+    Exclusive(&'static str),
+}
+
+pub(crate) fn invalid(field: &'static str, requirement: impl ToString) -> InvalidSetting {
+    InvalidSetting::Value {
+        field,
+        requirement: requirement.to_string(),
+    }
+}
+
+/// For settings that the node which saved them has accepted, and this one does not.
+impl From<InvalidSetting> for Failure {
+    fn from(error: InvalidSetting) -> Self {
+        Failure::new(FailureKind::InternalError, error.to_string())
+    }
+}
+
+/// The addresses of an endpoint; there is at least one.
+pub(crate) fn urls(endpoint: &Endpoint) -> Result<Vec<Url>, InvalidSetting> {
+    endpoint.urls().map_err(|cause| invalid("url", cause))
+}
+
+pub(crate) fn first_url(endpoint: &Endpoint) -> Result<Url, InvalidSetting> {
+    Ok(urls(endpoint)?.swap_remove(0))
+}
+
+/// The value of a parameter in a URL's query.
+pub(crate) fn parameter(url: &Url, name: &str) -> Option<String> {
+    let (_, value) = url.query_pairs().find(|(given, _)| given == name)?;
+    Some(value.into_owned())
+}

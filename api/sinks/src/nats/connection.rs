@@ -1,0 +1,249 @@
+//! A connection that publishes and reads the replies. The client of async-nats is not used for it, because that dials
+//! by itself and reads without a limit.
+//!
+//! Source: NATS documentation, "Client Protocol".
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use async_nats::ServerInfo;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use roost_model::routing::{Failure, FailureKind};
+use serde_json::json;
+use tokio::io::{
+    AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
+};
+use tokio::time::timeout;
+
+use super::login::Login;
+use crate::dial::{Dialer, Server};
+use crate::failure::transient;
+use crate::metered::{Meter, Metered};
+use crate::tls::{Stream, Tls};
+
+/// For a line of the protocol, and for a reply.
+const MAX_INCOMING_BYTES: usize = 64 << 10;
+/// For one of an endpoint's servers, so that there is time for the others.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) struct Connection {
+    stream: BufReader<Metered<Box<dyn Stream>>>,
+    meter: Meter,
+    out: Vec<u8>,
+    /// Replies come to `{inbox}.{batch}.{place}`.
+    inbox: String,
+    batch: u64,
+    pub(super) max_payload: usize,
+}
+
+pub(super) enum Reply {
+    Payload(Vec<u8>),
+    NoResponders,
+}
+
+enum Incoming {
+    Pong,
+    Message(String, Reply),
+}
+
+impl Connection {
+    /// `tls` comes with whether it is required.
+    pub(super) async fn open(
+        dialer: &Dialer,
+        server: &Server,
+        tls: (&Tls, bool),
+        login: &Login,
+        name: &str,
+    ) -> Result<Self, Failure> {
+        let opening = Box::pin(async {
+            let (stream, info) = greet(dialer, server, tls).await?;
+            let (meter, mut random) = (Meter::default(), [0; 15]);
+            let drawn = SystemRandom::new().fill(&mut random);
+            drawn.map_err(|_| {
+                Failure::new(FailureKind::InternalError, "the node has no random numbers")
+            })?;
+            let mut connection = Self {
+                stream: BufReader::new(meter.attach(stream)),
+                meter,
+                out: Vec::new(),
+                inbox: format!("_INBOX.{}", URL_SAFE_NO_PAD.encode(random)),
+                batch: 0,
+                max_payload: info.max_payload,
+            };
+            let mut fields = login.fields(&info.nonce);
+            for (field, value) in [
+                ("verbose", false),
+                ("headers", true),
+                ("no_responders", true),
+            ] {
+                fields[field] = json!(value);
+            }
+            (fields["name"], fields["protocol"]) = (json!(name), json!(1));
+            let _ = write!(
+                connection.out,
+                "CONNECT {fields}\r\nSUB {}.> 1\r\nPING\r\n",
+                connection.inbox
+            );
+            while !matches!(connection.next().await?, Incoming::Pong) {}
+            Ok(connection)
+        });
+        let silent = |_| {
+            Failure::new(
+                FailureKind::Timeout,
+                format!("{server} did not answer within {CONNECT_TIMEOUT:?}"),
+            )
+        };
+        timeout(CONNECT_TIMEOUT, opening).await.map_err(silent)?
+    }
+
+    /// Replies to earlier batches are passed over from now on.
+    pub(super) fn begin_batch(&mut self) {
+        self.meter.reset();
+        self.batch += 1;
+    }
+
+    /// Queues a message; [`Self::next_reply`] sends it.
+    pub(super) fn publish(&mut self, subject: &str, place: usize, headers: &str, body: &[u8]) {
+        let (inbox, batch, total) = (&self.inbox, self.batch, headers.len() + body.len());
+        let _ = write!(
+            self.out,
+            "HPUB {subject} {inbox}.{batch}.{place} {} {total}\r\n{headers}",
+            headers.len()
+        );
+        self.out.extend_from_slice(body);
+        self.out.extend_from_slice(b"\r\n");
+    }
+
+    /// With the place of its message in the batch.
+    pub(super) async fn next_reply(&mut self) -> Result<(usize, Reply), Failure> {
+        loop {
+            if let Incoming::Message(subject, reply) = self.next().await?
+                && let [.., batch, place] = subject.split('.').collect::<Vec<_>>()[..]
+                && batch.parse() == Ok(self.batch)
+                && let Ok(place) = place.parse()
+            {
+                return Ok((place, reply));
+            }
+        }
+    }
+
+    async fn next(&mut self) -> Result<Incoming, Failure> {
+        loop {
+            // If the server has closed the connection, its last replies and its reason can still be read.
+            if !self.out.is_empty() && self.stream.write_all(&self.out).await.is_ok() {
+                let _ = self.stream.flush().await;
+            }
+            self.out.clear();
+            let line = read_line(&mut self.stream).await?;
+            match line.split_ascii_whitespace().collect::<Vec<_>>()[..] {
+                ["PING"] => self.out.extend_from_slice(b"PONG\r\n"),
+                ["PONG"] => return Ok(Incoming::Pong),
+                ["+OK" | "INFO", ..] => {}
+                ["-ERR", ..] => return Err(refusal(&line)),
+                ["MSG", subject, .., total] => return self.read_message(subject, "0", total).await,
+                ["HMSG", subject, .., headers, total] => {
+                    return self.read_message(subject, headers, total).await;
+                }
+                _ => return Err(not_nats()),
+            }
+        }
+    }
+
+    async fn read_message(
+        &mut self,
+        subject: &str,
+        headers: &str,
+        total: &str,
+    ) -> Result<Incoming, Failure> {
+        let size = |text: &str| text.parse().ok().filter(|size| *size <= MAX_INCOMING_BYTES);
+        let sizes = size(headers)
+            .zip(size(total))
+            .filter(|(headers, total)| headers <= total);
+        let (headers, total): (usize, usize) = sizes.ok_or_else(too_long)?;
+        let mut bytes = vec![0; total + 2];
+        self.stream
+            .read_exact(&mut bytes)
+            .await
+            .map_err(transient)?;
+        let reply = match bytes[..headers].starts_with(b"NATS/1.0 503") {
+            true => Reply::NoResponders,
+            false => Reply::Payload(bytes[headers..total].to_vec()),
+        };
+        Ok(Incoming::Message(subject.to_owned(), reply))
+    }
+}
+
+/// Reads the server's `INFO`, which comes before TLS.
+async fn greet(
+    dialer: &Dialer,
+    server: &Server,
+    (tls, is_required): (&Tls, bool),
+) -> Result<(Box<dyn Stream>, ServerInfo), Failure> {
+    let mut plain = BufReader::new(dialer.connect(server).await?);
+    let line = read_line(&mut plain).await?;
+    let info = line
+        .strip_prefix("INFO")
+        .and_then(|json| serde_json::from_str::<ServerInfo>(json).ok());
+    let info = info.ok_or_else(not_nats)?;
+    if is_required && !info.tls_required && !info.tls_available {
+        return Err(Failure::new(
+            FailureKind::Transient,
+            format!("{server} has no TLS; nats:// does without"),
+        ));
+    }
+    match is_required || info.tls_required {
+        true => Ok((tls.handshake(server, plain.into_inner()).await?, info)),
+        false => Ok((Box::new(plain), info)),
+    }
+}
+
+async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, Failure> {
+    let (mut limited, mut line) = (stream.take(MAX_INCOMING_BYTES as u64), Vec::new());
+    limited
+        .read_until(b'\n', &mut line)
+        .await
+        .map_err(transient)?;
+    match line.last() {
+        Some(b'\n') => Ok(String::from_utf8_lossy(&line).into_owned()),
+        _ if line.len() == MAX_INCOMING_BYTES => Err(too_long()),
+        _ => Err(Failure::new(
+            FailureKind::Transient,
+            "the server closed the connection",
+        )),
+    }
+}
+
+/// Of a line `-ERR 'reason'`.
+fn refusal(line: &str) -> Failure {
+    let reason = line
+        .trim()
+        .trim_start_matches("-ERR")
+        .trim()
+        .trim_matches('\'');
+    let lower = reason.to_ascii_lowercase();
+    if lower.starts_with("permissions violation") {
+        let rights =
+            "the user must be allowed to publish to the subject and to subscribe to _INBOX.>";
+        return Failure::new(FailureKind::Unauthorized, format!("{reason}; {rights}"));
+    }
+    match lower.contains("authorization") || lower.contains("authentication") {
+        true => Failure::new(FailureKind::Unauthorized, lower),
+        false => Failure::new(FailureKind::Transient, reason),
+    }
+}
+
+fn too_long() -> Failure {
+    Failure::new(
+        FailureKind::InternalError,
+        format!("the server's answer exceeds {MAX_INCOMING_BYTES} bytes"),
+    )
+}
+
+fn not_nats() -> Failure {
+    Failure::new(
+        FailureKind::InternalError,
+        "the server does not speak the protocol of NATS",
+    )
+}

@@ -1,0 +1,58 @@
+//! Whose fault an error of PostgreSQL is.
+//!
+//! Source: PostgreSQL manual, appendix A.
+
+use roost_model::routing::{Failure, FailureKind};
+use tokio_postgres::Error;
+use tokio_postgres::error::SqlState;
+
+use crate::failure::describe;
+
+/// The columns in which the hub writes null for some messages.
+const OPTIONAL_COLUMNS: [&str; 3] = ["module_id", "body", "body_bytes"];
+
+/// Data exceptions and exceeded limits, except for an exhausted sequence and the stop before a wraparound.
+pub(super) fn is_about_a_value(error: &Error) -> bool {
+    error.as_db_error().is_some_and(|error| {
+        let code = error.code();
+        (code.code().starts_with("22") || code.code().starts_with("54"))
+            && *code != SqlState::SEQUENCE_GENERATOR_LIMIT_EXCEEDED
+            && !error.message().contains("wraparound")
+    })
+}
+
+/// Also violated constraints, except for two that the table's operator has to mend: a missing partition, which is a
+/// check violation without a constraint, and a further column without a default.
+pub(super) fn is_about_a_row(error: &Error) -> bool {
+    is_about_a_value(error)
+        || error
+            .as_db_error()
+            .is_some_and(|error| match error.code().code() {
+                "23514" => error.constraint().is_some(),
+                "23502" => error
+                    .column()
+                    .is_none_or(|column| OPTIONAL_COLUMNS.contains(&column)),
+                code => code.starts_with("23"),
+            })
+}
+
+/// Without the detail, which repeats the row.
+pub(super) fn reason(error: &Error) -> String {
+    match error.as_db_error() {
+        Some(error) => format!("{} (SQLSTATE {})", error.message(), error.code().code()),
+        None => describe(error).replace(
+            "server does not support TLS",
+            "the server has no TLS; ?sslmode=disable does without",
+        ),
+    }
+}
+
+pub(super) fn failure(error: &Error) -> Failure {
+    let kind = match error.code().map(SqlState::code) {
+        Some("28000" | "28P01" | "42501") => FailureKind::Unauthorized,
+        Some("3D000" | "3F000" | "42P01" | "42703") => FailureKind::NotFound,
+        Some("53300" | "53400") => FailureKind::Throttled,
+        _ => FailureKind::Transient,
+    };
+    Failure::new(kind, reason(error))
+}

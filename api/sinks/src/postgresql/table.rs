@@ -1,0 +1,168 @@
+//! The statements on an endpoint's table, whose columns stand in `docs/guides/endpoints.md`.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+
+use roost_actors::sink::Destination;
+use roost_model::SequenceNumber;
+use roost_model::routing::RoutedMessage;
+use serde::Serialize;
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Error};
+
+use crate::forms::{Properties, SystemProperties, escaped_units, has_lone_surrogate, json_text};
+
+/// What follows `INSERT INTO table`. A conflict target would need the right to read, and exactly that index.
+const INSERT: &str = "\
+    (hub, partition, sequence, enqueued_at, source, device_id, module_id, properties, system_properties, body, body_bytes) \
+    SELECT $1, $2, sequence, to_timestamp(millis / 1000.0), source, device, module, \
+        properties::jsonb, system::jsonb, body::jsonb, bytes \
+    FROM unnest($3, $4, $5, $6, $7, $8, $9, $10, $11) \
+        AS given (sequence, millis, source, device, module, properties, system, body, bytes) \
+    ON CONFLICT DO NOTHING";
+/// The unique indexes in which two different events can conflict: they have neither the event's id nor a column that
+/// counts or draws its values.
+const OTHER_UNIQUE_INDEXES: &str = "\
+    SELECT string_agg(indexrelid::regclass::text, ' or ') FROM pg_index i \
+    WHERE indrelid = $1::regclass AND (indisunique OR indisexclusion) AND NOT (\
+        SELECT count(*) FILTER (WHERE attname IN ('hub', 'partition', 'sequence')) = 3 \
+            OR count(*) FILTER (WHERE attidentity <> '' OR attgenerated = '' AND pg_get_expr(adbin, adrelid) ~ 'nextval|uuid') > 0 \
+        FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) \
+        WHERE attrelid = i.indrelid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]))";
+/// What follows `SELECT sequence FROM table`.
+const STORED: &str = "\
+    WHERE hub = $1 AND partition = $2 AND sequence = ANY ($3) \
+    AND enqueued_at BETWEEN to_timestamp($4 / 1000.0 - 1) AND to_timestamp($5 / 1000.0 + 1)";
+
+pub(super) struct Table {
+    client: Client,
+    /// Quoted for SQL.
+    name: String,
+    hub: String,
+    partition: i32,
+}
+
+/// Where bodies go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Bodies {
+    /// Into `body` if `jsonb` can hold them, else into `body_bytes`.
+    AsJson,
+    AsBytes,
+}
+
+impl Table {
+    pub(super) fn new(client: Client, name: String, to: &Destination) -> Self {
+        Self {
+            client,
+            name,
+            hub: to.hub.to_string(),
+            partition: to.partition.get().into(),
+        }
+    }
+
+    /// Gives the number of new rows.
+    pub(super) async fn insert(
+        &self,
+        batch: &[RoutedMessage],
+        bodies: Bodies,
+    ) -> Result<u64, Error> {
+        let json: Vec<Option<Cow<'_, str>>> = column(batch, |one| {
+            json_text(one).filter(|text| {
+                bodies == Bodies::AsJson && !has_zero(text) && !has_lone_surrogate(text)
+            })
+        });
+        let bytes = batch
+            .iter()
+            .zip(&json)
+            .map(|(one, json)| json.is_none().then_some(&one.event.body[..]));
+        let parameters: [(&(dyn ToSql + Sync), Type); 11] = [
+            (&self.hub, Type::TEXT),
+            (&self.partition, Type::INT4),
+            (&column(batch, sequence), Type::INT8_ARRAY),
+            (&column(batch, millis), Type::INT8_ARRAY),
+            (&column(batch, |one| one.source.name()), Type::TEXT_ARRAY),
+            (
+                &column(batch, |one| one.sender.device.as_str()),
+                Type::TEXT_ARRAY,
+            ),
+            (
+                &column(batch, |one| {
+                    one.sender.module.as_ref().map(|module| module.as_str())
+                }),
+                Type::TEXT_ARRAY,
+            ),
+            (
+                &column(batch, |one| object(&Properties(one))),
+                Type::TEXT_ARRAY,
+            ),
+            (
+                &column(batch, |one| object(&SystemProperties(one))),
+                Type::TEXT_ARRAY,
+            ),
+            (&json, Type::TEXT_ARRAY),
+            (&bytes.collect::<Vec<_>>(), Type::BYTEA_ARRAY),
+        ];
+        let statement = format!("INSERT INTO {} {INSERT}", self.name);
+        self.client.execute_typed(&statement, &parameters).await
+    }
+
+    /// Names the indexes for which a row is passed over although it is no repeat.
+    pub(super) async fn other_unique_index(&self) -> Result<Option<String>, Error> {
+        let row = self
+            .client
+            .query_typed_one(OTHER_UNIQUE_INDEXES, &[(&self.name, Type::TEXT)])
+            .await?;
+        row.try_get(0)
+    }
+
+    /// The events of a batch that the table has.
+    pub(super) async fn stored(
+        &self,
+        batch: &[RoutedMessage],
+    ) -> Result<HashSet<SequenceNumber>, Error> {
+        let parameters: [(&(dyn ToSql + Sync), Type); 5] = [
+            (&self.hub, Type::TEXT),
+            (&self.partition, Type::INT4),
+            (&column(batch, sequence), Type::INT8_ARRAY),
+            (&batch.iter().map(millis).min(), Type::INT8),
+            (&batch.iter().map(millis).max(), Type::INT8),
+        ];
+        let statement = format!("SELECT sequence::int8 FROM {} {STORED}", self.name);
+        let rows = self.client.query_typed(&statement, &parameters).await?;
+        (rows.iter())
+            .map(|row| Ok(SequenceNumber(row.try_get::<_, i64>(0)?.cast_unsigned())))
+            .collect()
+    }
+}
+
+fn column<'m, T>(batch: &'m [RoutedMessage], value: impl Fn(&'m RoutedMessage) -> T) -> Vec<T> {
+    batch.iter().map(value).collect()
+}
+
+fn sequence(message: &RoutedMessage) -> i64 {
+    message.sequence.get().cast_signed()
+}
+
+fn millis(message: &RoutedMessage) -> i64 {
+    message.enqueued_at.as_millis().cast_signed()
+}
+
+/// `jsonb` cannot hold the character zero.
+fn has_zero(json: &str) -> bool {
+    escaped_units(json).any(|(_, unit)| unit == 0)
+}
+
+/// Properties as JSON, with U+FFFD for each zero.
+fn object(properties: &impl Serialize) -> Option<String> {
+    let json = serde_json::to_string(properties).ok()?;
+    if !has_zero(&json) {
+        return Some(json);
+    }
+    let all: BTreeMap<String, String> = serde_json::from_str(&json).ok()?;
+    let mend = |text: &str| text.replace('\0', "\u{fffd}");
+    let mended: BTreeMap<_, _> = all
+        .iter()
+        .map(|(name, value)| (mend(name), mend(value)))
+        .collect();
+    serde_json::to_string(&mended).ok()
+}

@@ -1,0 +1,177 @@
+//! Servers whose answers are too long or too deep, or come from an older protocol.
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+
+use super::*;
+
+/// A server that sends `greeting`, and then `filler` for as long as it is read. Gives its address.
+async fn server(greeting: Vec<u8>, filler: &'static [u8]) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let ((mut from, mut to), greeting) = (stream.into_split(), greeting.clone());
+            tokio::spawn(async move {
+                // Only NATS speaks first.
+                if !greeting.starts_with(b"INFO") {
+                    from.read_u8().await?;
+                }
+                tokio::spawn(
+                    async move { tokio::io::copy(&mut from, &mut tokio::io::sink()).await },
+                );
+                to.write_all(&greeting).await?;
+                while !filler.is_empty() {
+                    to.write_all(&filler.repeat(4096)).await?;
+                }
+                std::future::pending::<std::io::Result<()>>().await
+            });
+        }
+    });
+    address
+}
+
+/// A frame of SASL whose value is lists inside each other.
+fn nested_frame(depth: usize) -> Vec<u8> {
+    let mut frame = (9 * depth as u32 + 9).to_be_bytes().to_vec();
+    frame.extend([2, 1, 0, 0]);
+    for inner in (0..depth as u32).rev() {
+        frame.push(0xD0);
+        frame.extend((9 * inner + 5).to_be_bytes());
+        frame.extend(1u32.to_be_bytes());
+    }
+    [b"AMQP\x03\x01\x00\x00", &frame[..], &[0x40]].concat()
+}
+
+#[tokio::test]
+async fn an_answer_without_an_end_fails_the_endpoint_with_a_reason() {
+    use EndpointKind::*;
+    let endless = |status| {
+        format!("HTTP/1.1 {status} X\r\ncontent-length: 999999999999\r\n\r\n").into_bytes()
+    };
+    let cases: [(_, _, Vec<u8>, &[u8], _); 10] = [
+        (
+            Amqp,
+            "amqp://@",
+            nested_frame(1000),
+            b"",
+            "cannot be decoded",
+        ),
+        (
+            Amqp,
+            "amqp://@",
+            nested_frame(20_000),
+            b"",
+            "a frame of 180009 bytes",
+        ),
+        (
+            Postgresql,
+            "postgres://@?sslmode=disable",
+            b"E\x7f\0\0\0".into(),
+            b"x",
+            "exceeds 1048576 bytes",
+        ),
+        (
+            Nats,
+            "nats://@",
+            b"INFO ".into(),
+            b"x",
+            "exceeds 65536 bytes",
+        ),
+        (
+            Nats,
+            "nats://@",
+            b"INFO {}\r\nMSG a 1 999999999\r\n".into(),
+            b"x",
+            "exceeds 65536 bytes",
+        ),
+        (
+            Nats,
+            "nats://@",
+            b"INFO {}\r\n".into(),
+            b"+OK\r\n",
+            "exceeds 1048576 bytes",
+        ),
+        (
+            Mqtt,
+            "mqtt://@",
+            b"\x20\xff\xff\xff\x7f".into(),
+            b"x",
+            "exceeds 65536 bytes",
+        ),
+        (Http, "http://@", endless(500), b"x", "HTTP 500"),
+        (
+            Influxdb,
+            "http://@/api/v2",
+            endless(200),
+            b"x",
+            "not the answer to a write",
+        ),
+        (
+            Objects,
+            "s3://b",
+            endless(500),
+            b"x",
+            "500 Internal Server Error",
+        ),
+    ];
+    let sinks = Sinks::new(RoutingConfig::default());
+    for (kind, url, greeting, filler, cause) in cases {
+        let address = server(greeting, filler).await;
+        let mut members = json!({"url": url.replace('@', &address), "serviceUrl": format!("http://{address}"), "username": "u", "password": "p"});
+        for member in ["address", "topic", "subject", "table"] {
+            members[member] = json!("a");
+        }
+        let failure = failure_of(&sinks, &destination(kind, members), None).await;
+        assert!(
+            failure.reason.contains(cause) && failure.reason.len() < 20_000,
+            "{kind:?}: {:.300}",
+            failure.reason
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_broker_without_mqtt_5_is_spoken_to_in_3_1_1() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!(
+        "mqtt://{}?client_id=hub-{{partition}}",
+        listener.local_addr().unwrap()
+    );
+    let broker = async {
+        let mut packets = Vec::new();
+        for answers in [
+            &[b"\x20\x02\0\x01"][..],
+            &[b"\x20\x02\0\0", b"\x40\x02\0\x01"],
+        ] {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            for answer in answers {
+                let mut packet = vec![0; usize::from(stream.read_u16().await.unwrap() & 0x7F)];
+                stream.read_exact(&mut packet).await.unwrap();
+                stream.write_all(*answer).await.unwrap();
+                packets.push(packet);
+            }
+        }
+        packets
+    };
+    let hub = async {
+        let (sinks, to) = (
+            Sinks::new(RoutingConfig::default()),
+            destination(EndpointKind::Mqtt, json!({"url": url, "topic": "t"})),
+        );
+        let mut sink = sinks.connect(&to).await.unwrap();
+        sink.send(&[message("d", &[], "1")], Timestamp(0))
+            .await
+            .unwrap()
+    };
+    let (packets, verdicts) = tokio::join!(broker, hub);
+    assert_eq!(verdicts, [Verdict::Accepted]);
+    assert_eq!(
+        packets,
+        [
+            &b"\0\x04MQTT\x05\x02\0\x78\0\0\x05hub-0"[..],
+            b"\0\x04MQTT\x04\x02\0\x78\0\x05hub-0",
+            b"\0\x01t\0\x011"
+        ]
+    );
+}

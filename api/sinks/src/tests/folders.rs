@@ -1,0 +1,115 @@
+//! Files in a folder: none is replaced, and none is written into another hub's.
+
+use std::fs;
+use std::path::Path;
+
+use super::*;
+
+const NAME: &str = "00-00000000000000000007.json";
+
+fn sinks(root: &Path) -> Sinks {
+    Sinks::new(RoutingConfig {
+        folder: Some(root.into()),
+        ..RoutingConfig::default()
+    })
+}
+
+/// Writes each page as the lane does, and gives the name that the file has got.
+async fn write(root: &Path, encoding: &str, pages: &[&[&str]]) -> String {
+    let mut to = destination(
+        EndpointKind::Objects,
+        json!({"url": "folder://a/köln", "encoding": encoding}),
+    );
+    loop {
+        let mut sink = sinks(root).connect(&to).await.unwrap();
+        for bodies in pages {
+            let page: Vec<_> = bodies.iter().map(|body| message("d", &[], body)).collect();
+            sink.send(&page, Timestamp(0)).await.unwrap();
+        }
+        match sink.finish().await {
+            Ok(()) => return to.file_name,
+            Err(failure) => to.file_name = sink.other_name().expect(&failure.reason).to_owned(),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_file_is_never_replaced_and_a_repeat_makes_no_second_one() {
+    for encoding in ["JSON", "Avro", "AvroDeflate"] {
+        let root = tempfile::tempdir().unwrap();
+        let read =
+            |name: &str| fs::read(root.path().join("hub.example/a/köln").join(name)).unwrap();
+        assert_eq!(
+            write(root.path(), encoding, &[&["1", "2", "3"]]).await,
+            NAME
+        );
+        let first = read(NAME);
+        assert_eq!(
+            write(root.path(), encoding, &[&["1"], &["2", "3"]]).await,
+            NAME
+        );
+        let other = write(root.path(), encoding, &[&["1", "4"]]).await;
+        assert!(other.starts_with("00-00000000000000000007_") && other.ends_with(".json"));
+        assert_eq!(write(root.path(), encoding, &[&["1", "4"]]).await, other);
+        let shorter = write(root.path(), encoding, &[&["1", "2"]]).await;
+        assert_eq!(shorter == NAME, encoding == "JSON");
+        assert!(read(NAME) == first && read(&other) != first);
+    }
+}
+
+#[tokio::test]
+async fn a_json_line_keeps_digits_and_is_one_line_that_every_reader_takes() {
+    let root = tempfile::tempdir().unwrap();
+    let bodies = [
+        "{\r\n\"n\": 12345678901234567890123}",
+        "{cut",
+        r#""\ud83d""#,
+        "{}\0",
+    ];
+    write(root.path(), "JSON", &[&bodies]).await;
+    let text = fs::read_to_string(root.path().join("hub.example/a/köln").join(NAME)).unwrap();
+    assert!(
+        text.starts_with(
+            r#"{"EnqueuedTimeUtc":"1970-01-01T00:00:01.5000000Z","Properties":{"site":"#
+        )
+    );
+    let bodies: Vec<_> = text
+        .lines()
+        .map(|line| line.split_once(r#""Body":"#).unwrap().1)
+        .collect();
+    assert_eq!(
+        bodies,
+        [
+            r#"{  "n": 12345678901234567890123}}"#,
+            r#""e2N1dA=="}"#,
+            r#""Ilx1ZDgzZCI="}"#,
+            "{}}"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn a_further_hub_writes_only_into_a_folder_of_its_own() {
+    let root = tempfile::tempdir().unwrap();
+    let (sinks, to) = (
+        sinks(root.path()),
+        destination(EndpointKind::Objects, json!({"url": "folder://a"})),
+    );
+    let may_write = async |identity, is_enforced| {
+        let confinement = Confinement {
+            identity: Some(Timestamp(identity)),
+            is_enforced,
+            ..Confinement::default()
+        };
+        let opened = sinks.connect_confined(&to, &confinement).await;
+        opened
+            .inspect_err(|failure| assert!(failure.reason.contains("belongs to another hub")))
+            .is_ok()
+    };
+    assert!(may_write(1, true).await && may_write(1, true).await);
+    assert!(!may_write(2, true).await && may_write(2, false).await && may_write(1, true).await);
+
+    println!("a folder without a mark is somebody else's, unless an older endpoint has written it");
+    fs::remove_file(root.path().join("hub.example/.roost-hub")).unwrap();
+    assert!(!may_write(2, true).await && may_write(2, false).await && may_write(2, true).await);
+}

@@ -1,0 +1,98 @@
+//! Reads a message's body as JSON text, as its content type and content encoding declare it.
+
+use std::borrow::Cow;
+
+use serde_json::Value as Json;
+
+/// The encodings in which conditions read a body; the wide ones are little-endian.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum TextEncoding {
+    Utf8,
+    Utf16,
+    Utf32,
+}
+
+/// Why `$body` is undefined for a message.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum UnreadableBody {
+    #[error(
+        "$body needs the content type application/json and the content encoding utf-8, utf-16 or utf-32, \
+         or one of these as the type's charset"
+    )]
+    Undeclared,
+    #[error("the body is not valid text in its declared encoding")]
+    NotText,
+    #[error("the body is not JSON at line {line}, column {column}")]
+    NotJson { line: usize, column: usize },
+    #[error("the body is JSON, but $body needs an object")]
+    NotAnObject,
+}
+
+/// The encoding of a body that these two properties declare to be JSON. Without a content encoding, the type's
+/// `charset` counts: IoT Hub's guide to MQTT prescribes that form.
+pub(super) fn declared_encoding(
+    content_type: Option<&str>,
+    encoding: Option<&str>,
+) -> Option<TextEncoding> {
+    let mut parts = content_type?.split(';');
+    if !parts
+        .next()?
+        .trim()
+        .eq_ignore_ascii_case("application/json")
+    {
+        return None;
+    }
+    let charset = || {
+        let mut parameters = parts.filter_map(|parameter| parameter.split_once('='));
+        let (_, value) =
+            parameters.find(|(name, _)| name.trim().eq_ignore_ascii_case("charset"))?;
+        Some(value.trim().trim_matches('"'))
+    };
+    let given = encoding.map(str::trim).filter(|name| !name.is_empty());
+    let given = given.or_else(charset)?;
+    let known = [
+        (["utf-8", "utf8"], TextEncoding::Utf8),
+        (["utf-16", "utf16"], TextEncoding::Utf16),
+        (["utf-32", "utf32"], TextEncoding::Utf32),
+    ];
+    known.into_iter().find_map(|(names, encoding)| {
+        let is_named = names.iter().any(|name| name.eq_ignore_ascii_case(given));
+        is_named.then_some(encoding)
+    })
+}
+
+/// Removes a byte order mark, and the zeros that end a C string.
+pub(super) fn trim(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim_end_matches('\0')
+}
+
+pub(super) fn parse_object(text: &str) -> Result<Json, UnreadableBody> {
+    match serde_json::from_str::<Json>(text) {
+        Ok(json) if json.is_object() => Ok(json),
+        Ok(_) => Err(UnreadableBody::NotAnObject),
+        Err(error) => Err(UnreadableBody::NotJson {
+            line: error.line(),
+            column: error.column(),
+        }),
+    }
+}
+
+impl TextEncoding {
+    /// Decodes and [trims](trim) a body.
+    pub(super) fn decode(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
+        let wide: String = match (self, bytes.as_chunks(), bytes.as_chunks()) {
+            (Self::Utf8, ..) => return Some(trim(str::from_utf8(bytes).ok()?).into()),
+            (Self::Utf16, (units, []), _) => {
+                let units = units.iter().copied().map(u16::from_le_bytes);
+                char::decode_utf16(units).collect::<Result<_, _>>().ok()?
+            }
+            (Self::Utf32, _, (units, [])) => {
+                let units = units.iter().copied().map(u32::from_le_bytes);
+                units.map(char::from_u32).collect::<Option<_>>()?
+            }
+            _ => return None,
+        };
+        Some(trim(&wide).to_owned().into())
+    }
+}

@@ -1,0 +1,59 @@
+//! The servers to which an endpoint sends its messages and its secrets.
+
+use std::collections::BTreeSet;
+
+use url::Url;
+
+use super::{ConnectionParts, Endpoint};
+
+impl Endpoint {
+    /// Each as `scheme://host:port`, without a path or a secret. A folder has none.
+    pub fn servers(&self) -> BTreeSet<String> {
+        let parts = ConnectionParts::of(self);
+        let given = (self.service_url.as_deref())
+            .or(parts.get("Endpoint"))
+            .or(parts.get("BlobEndpoint"));
+        if let Some(given) = given {
+            return Url::parse(given).iter().map(origin).collect();
+        }
+        if let Some(account) = parts.get("AccountName") {
+            let protocol = parts.get("DefaultEndpointsProtocol").unwrap_or("https");
+            let suffix = parts.get("EndpointSuffix").unwrap_or("core.windows.net");
+            return [format!("{protocol}://{account}.blob.{suffix}")].into();
+        }
+        let urls = self.urls().unwrap_or_default();
+        let servers = urls.iter().filter_map(|url| match url.scheme() {
+            "folder" => None,
+            "s3" => Some("https://s3.amazonaws.com".to_owned()),
+            "gs" => Some("https://storage.googleapis.com".to_owned()),
+            _ => Some(origin(url)),
+        });
+        servers.collect()
+    }
+
+    /// Whether it sends only where `stored` does.
+    pub(in crate::routing) fn stays_with(&self, stored: &Endpoint) -> bool {
+        // A kind ignores some of these, so the first one that is given does not decide alone.
+        let addresses = ["Endpoint", "BlobEndpoint"].into_iter().all(|name| {
+            let server = |endpoint| Url::parse(ConnectionParts::of(endpoint).get(name)?).ok();
+            server(self).as_ref().map(origin) == server(stored).as_ref().map(origin)
+        });
+        let names = [
+            "AccountName",
+            "EndpointSuffix",
+            "DefaultEndpointsProtocol",
+            "UseDevelopmentEmulator",
+        ];
+        let is_kept =
+            |name| ConnectionParts::of(self).get(name) == ConnectionParts::of(stored).get(name);
+        addresses && names.into_iter().all(is_kept) && self.servers().is_subset(&stored.servers())
+    }
+}
+
+fn origin(url: &Url) -> String {
+    let (scheme, host) = (url.scheme(), url.host_str().unwrap_or_default());
+    match url.port() {
+        Some(port) => format!("{scheme}://{}:{port}", host.to_ascii_lowercase()),
+        None => format!("{scheme}://{}", host.to_ascii_lowercase()),
+    }
+}

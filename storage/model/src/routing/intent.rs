@@ -1,0 +1,107 @@
+//! Refuses routes and enrichments that are valid but can never do what was meant.
+//!
+//! Only new and changed ones are checked, so that a routing that an earlier release stored can still be edited.
+
+use super::document::{InvalidRouting, Routing};
+use super::route::Route;
+use crate::nearest::{Reach, nearest};
+
+const SYSTEM_NAMES: [&str; 10] = [
+    "connectionDeviceId",
+    "connectionModuleId",
+    "connectionDeviceGenerationId",
+    "connectionAuthMethod",
+    "enqueuedTime",
+    "messageId",
+    "correlationId",
+    "userId",
+    "contentType",
+    "contentEncoding",
+];
+/// Names that other parts of IoT Hub have for a system property, and its name in conditions.
+const OTHER_NAMES: [(&str, &str); 7] = [
+    ("deviceId", "connectionDeviceId"),
+    ("moduleId", "connectionModuleId"),
+    ("iothub-connection-device-id", "connectionDeviceId"),
+    ("iothub-connection-module-id", "connectionModuleId"),
+    ("iothub-enqueuedtime", "enqueuedTime"),
+    (".ct", "contentType"),
+    (".ce", "contentEncoding"),
+];
+
+#[derive(Debug, thiserror::Error)]
+enum Mistake {
+    #[error(
+        "the condition is {0}, which is never true; compare it with something, or remove the quotes around it"
+    )]
+    NeverTrue(String),
+    #[error("there is no system property ${given:.64}, did you mean ${meant}?")]
+    UnknownProperty { given: String, meant: &'static str },
+    #[error(
+        "every message would get the text {0:.64}; only $iothubname and paths that begin with $twin. are replaced"
+    )]
+    NotReplaced(String),
+    #[error(
+        "every message would get the text {0:.64}, did you mean $twin{0:.64}? In single quotes the shell leaves $twin alone"
+    )]
+    LostTwin(String),
+}
+
+/// Checks what `document` has and `stored` does not.
+pub(super) fn check(document: &Routing, stored: &Routing) -> Result<(), InvalidRouting> {
+    for route in document.all_routes() {
+        let is_stored = stored
+            .all_routes()
+            .any(|old| old.condition == route.condition);
+        if let Some(mistake) = (!is_stored).then(|| in_condition(route)).flatten() {
+            return Err(InvalidRouting::about("route", &route.name)(
+                mistake.to_string(),
+            ));
+        }
+    }
+    for enrichment in &document.enrichments {
+        let is_stored = stored
+            .enrichments
+            .iter()
+            .any(|old| old.value == enrichment.value);
+        if let Some(mistake) = (!is_stored).then(|| in_value(&enrichment.value)).flatten() {
+            return Err(InvalidRouting::about("enrichment", &enrichment.key)(
+                mistake.to_string(),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn in_condition(route: &Route) -> Option<Mistake> {
+    let condition = route.compile().ok()?;
+    if let Some(result) = condition.wrong_result() {
+        return Some(Mistake::NeverTrue(result));
+    }
+    condition.system_names().iter().find_map(|given| {
+        let meant = system_name(given).filter(|meant| !meant.eq_ignore_ascii_case(given))?;
+        let given = given.clone();
+        Some(Mistake::UnknownProperty { given, meant })
+    })
+}
+
+fn in_value(value: &str) -> Option<Mistake> {
+    if value.starts_with(".tags.") || value.starts_with(".properties.") {
+        return Some(Mistake::LostTwin(value.to_owned()));
+    }
+    let name = value.strip_prefix('$').filter(|name| name.len() <= 256)?;
+    let is_mistyped_hub = !name.eq_ignore_ascii_case("iothubname")
+        && nearest(name, ["iothubname"], Reach::Mistyped).is_some();
+    let is_body = name.to_ascii_lowercase().starts_with("body.");
+    (is_mistyped_hub || is_body || system_name(name).is_some())
+        .then(|| Mistake::NotReplaced(value.to_owned()))
+}
+
+/// The system property that a name is, or is close to.
+fn system_name(given: &str) -> Option<&'static str> {
+    let exact = SYSTEM_NAMES.map(|name| (name, name)).into_iter();
+    let known = exact
+        .chain(OTHER_NAMES)
+        .find_map(|(name, meant)| name.eq_ignore_ascii_case(given).then_some(meant));
+    known.or_else(|| nearest(given, SYSTEM_NAMES, Reach::Mistyped))
+}

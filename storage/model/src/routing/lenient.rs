@@ -1,0 +1,31 @@
+//! Reads values of the routing document as templates and other tools write them.
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value as Json;
+
+/// Azure's tools write null for a list or a name that is empty.
+pub(super) fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+/// Reads `50`, `50.0` and `"50"` alike.
+pub(super) fn whole_number<'de, D: Deserializer<'de>, T: TryFrom<u64>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    let number = match Json::deserialize(deserializer)? {
+        Json::Null => return Ok(None),
+        Json::Number(number) => number.as_f64(),
+        Json::String(text) => text.trim().parse().ok(),
+        _ => None,
+    };
+    let whole = number.filter(|number| *number >= 0.0 && number.fract() == 0.0);
+    match whole.and_then(|number| T::try_from(number as u64).ok()) {
+        Some(number) => Ok(Some(number)),
+        None => Err(D::Error::custom(
+            "a size, a count or a number of seconds must be a whole number within its range",
+        )),
+    }
+}
