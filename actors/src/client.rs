@@ -2,12 +2,12 @@
 
 mod authorities;
 mod configuration;
-mod edge_device;
 mod events;
 mod export;
 mod groups;
 mod import;
 mod method;
+mod module_owner;
 mod policies;
 mod query;
 mod queue;

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin::Admin;
 use crate::error::{ApiError, Code};
+use crate::json::UnknownFields;
 use crate::params::Params;
 use crate::query::Query;
 use crate::state::{HttpState, Shared};
@@ -31,6 +32,8 @@ pub(crate) struct Call {
     pub(crate) query: Query,
     /// The authenticated caller; none where the credential is checked further in.
     pub(crate) principal: Option<Principal>,
+    /// The treatment of unknown fields in the body: refusal, unless the route says otherwise.
+    pub(crate) unknown_fields: UnknownFields,
     /// Pinned to the request's hub; the first hub on routes about the cluster.
     edge: Edge,
     payload: Option<web::Payload>,
@@ -108,6 +111,7 @@ impl Call {
     ) -> Self {
         Call {
             request,
+            unknown_fields: UnknownFields::Refuse,
             params,
             query,
             principal,
@@ -238,8 +242,8 @@ impl Call {
         read: impl FnOnce(T) -> Result<U, ApiError> + Send + 'static,
     ) -> Result<U, ApiError> {
         let body = self.json_body().await?;
-        let size = body.len();
-        let document = move || read(json::read("the body", &json::text(&body)?)?);
+        let (size, unknown_fields) = (body.len(), self.unknown_fields);
+        let document = move || read(unknown_fields.read("the body", &json::text(&body)?)?);
         offload::run(size, document).await
     }
 
@@ -248,8 +252,8 @@ impl Call {
         &mut self,
     ) -> Result<T, ApiError> {
         let body = self.json_body().await?;
-        let size = body.len();
-        let document = move || json::read_to_pass_on("the body", &json::text(&body)?);
+        let (size, unknown_fields) = (body.len(), self.unknown_fields);
+        let document = move || unknown_fields.read_to_pass_on("the body", &json::text(&body)?);
         offload::run(size, document).await
     }
 

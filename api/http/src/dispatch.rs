@@ -45,17 +45,17 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
     let query = query(&request, found.route)?;
     let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
-    let params = found.params;
-    let answer = handler(Call::new(
+    let mut call = Call::new(
         request,
         payload,
-        params,
+        found.params,
         query,
         principal,
         edge.clone(),
         shared,
-    ))
-    .await;
+    );
+    call.unknown_fields = found.route.unknown_fields();
+    let answer = handler(call).await;
     if let (Some(Some(device)), Err(error)) = (device, &answer)
         && let Some(code) = ErrorCode::from_number(error.code().number)
     {
@@ -125,8 +125,8 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     Ok(query)
 }
 
-/// Asks the edge whether the caller's policy has what the table demands for the route; for an IoT Edge device that
-/// manages its modules, asks the hub whether it is one.
+/// Asks the edge whether the caller's policy has what the table demands for the route; for a device that manages
+/// its modules, asks the hub whether the credential is the device's own.
 async fn guard(
     request: &HttpRequest,
     found: &Match,
@@ -136,7 +136,7 @@ async fn guard(
         return Ok(None);
     };
     let authorization = authorization(request);
-    if found.route.access.is_for_edge_devices() && is_of_a_device(request, authorization) {
+    if found.route.access.is_for_module_owners() && is_of_a_device(request, authorization) {
         owns_modules(request, found, edge).await?;
         return Ok(None);
     }

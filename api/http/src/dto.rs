@@ -1,8 +1,8 @@
 //! The JSON documents of the routes, one per file. Those of a single resource may be children of its module in
 //! [`route`](crate::route) instead.
 //!
-//! Requests are read by [`json`](crate::json), which refuses members that are not known. Read-only members that SDKs
-//! send back are ignored, and listed in `extra_members`. Values that are used are checked strictly.
+//! Requests are read by [`json`](crate::json), which ignores unknown fields on IoT Hub's routes and refuses them on
+//! Roost's own; `extra_members` has the exceptions. Values that are used are checked strictly.
 
 mod authentication;
 mod authentication_request;
@@ -36,6 +36,7 @@ mod moves;
 mod new_hub;
 mod policy;
 mod policy_request;
+mod properties;
 mod purge;
 mod query_request;
 mod raw_body;
@@ -79,6 +80,7 @@ pub(crate) use moves::{AddressMoveRequest, HubMoveRequest, node_set};
 pub(crate) use new_hub::{CreatedHubDocument, NewHubRequest};
 pub(crate) use policy::PolicyDocument;
 pub(crate) use policy_request::PolicyRequest;
+pub(crate) use properties::Properties;
 pub(crate) use purge::PurgeDocument;
 pub(crate) use query_request::QueryRequest;
 pub(crate) use raw_body::RawBody;

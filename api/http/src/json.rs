@@ -1,26 +1,35 @@
 //! JSON documents that people and their programs write.
 //!
 //! ```text
-//!  bytes ─ text ─► a whole number that would lose digits ──────► refused
-//!                  a member that is known, in any letter case ─► read
-//!                  one that SDKs send back ────────────────────► passed over
-//!                  any other one, or the same one twice ───────► refused by its name
+//!  bytes ─ text ─► a known field, in any letter case ─► read; refused if it is there twice, or holds a whole
+//!                                                       number that would lose digits
+//!                  any other field ───────────────────► ignored on IoT Hub's routes, refused on Roost's own
 //! ```
 //!
 //! User-defined objects, such as tags and desired properties, may have any names.
 
+mod findings;
 mod members;
 mod names;
 
 use std::borrow::Cow;
-use std::cell::Cell;
 
 use roost_model::exact::check_integers;
 use roost_model::text;
 use serde::Deserialize;
 
 use crate::error::ApiError;
+use findings::Findings;
 use members::Checked;
+
+/// The treatment of fields that a document's type does not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UnknownFields {
+    /// On Roost's own routes, where such a field is a typing error that would change the request.
+    Refuse,
+    /// On IoT Hub's routes. IoT Hub ignores them, and SDKs send a caller's object with whatever it holds.
+    Ignore,
+}
 
 /// The text of a body. Most are UTF-8 as they are; files that Windows programs save are not.
 ///
@@ -36,28 +45,56 @@ pub(crate) fn text(body: &[u8]) -> Result<Cow<'_, str>, ApiError> {
     }
 }
 
-/// Reads `what`, whose values the hub keeps.
-///
-/// Errors: DeserializationError when it is not the JSON that it should be; ArgumentInvalid, with the name, for a
-/// member that nobody knows or that is there twice, and for a whole number that cannot be kept.
+/// [`UnknownFields::read`] for a document of Roost's own.
 pub(crate) fn read<'de, T: Deserialize<'de>>(what: &str, text: &'de str) -> Result<T, ApiError> {
-    check_integers(text.as_bytes()).map_err(|error| ApiError::invalid(error.to_string()))?;
-    read_to_pass_on(what, text)
+    UnknownFields::Refuse.read(what, text)
 }
 
-/// As [`read`], for documents with parts that are passed on as they were written.
-///
-/// Errors: as [`read`], but for numbers.
-pub(crate) fn read_to_pass_on<'de, T: Deserialize<'de>>(
+impl UnknownFields {
+    /// Reads `what`, whose values the hub keeps.
+    ///
+    /// Errors: DeserializationError when it is not the JSON that it should be; ArgumentInvalid, with the name, for a
+    /// field that is refused or is there twice, and for a whole number that cannot be kept.
+    pub(crate) fn read<'de, T: Deserialize<'de>>(
+        self,
+        what: &str,
+        text: &'de str,
+    ) -> Result<T, ApiError> {
+        let check = |bytes: &[u8]| {
+            check_integers(bytes).map_err(|error| ApiError::invalid(error.to_string()))
+        };
+        let Err(inexact) = check(text.as_bytes()) else {
+            return self.read_to_pass_on(what, text);
+        };
+        // The number may stand in an ignored field, of which nothing is kept.
+        let findings = Findings::new(self);
+        let document = parse(what, text, &findings).map_err(|_| inexact)?;
+        check(&findings.without_ignored_values(text))?;
+        Ok(document)
+    }
+
+    /// As [`UnknownFields::read`], for documents with parts that are passed on as they were written.
+    ///
+    /// Errors: the same, but none for numbers.
+    pub(crate) fn read_to_pass_on<'de, T: Deserialize<'de>>(
+        self,
+        what: &str,
+        text: &'de str,
+    ) -> Result<T, ApiError> {
+        parse(what, text, &Findings::new(self))
+    }
+}
+
+fn parse<'de, T: Deserialize<'de>>(
     what: &str,
     text: &'de str,
+    findings: &Findings,
 ) -> Result<T, ApiError> {
-    let fault = Cell::new(None);
     let mut parser = serde_json::Deserializer::from_str(text);
-    let read = T::deserialize(Checked::new(&mut parser, &fault));
+    let read = T::deserialize(Checked::new(&mut parser, findings));
     let read = read.and_then(|value| parser.end().map(|()| value));
     read.map_err(|error| {
-        let fault = fault.take();
+        let fault = findings.take_fault();
         fault.unwrap_or_else(|| ApiError::unreadable(what, &error))
     })
 }

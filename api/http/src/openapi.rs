@@ -123,7 +123,7 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
     match access {
         Access::RegistryRead => vec![signature(&["RegistryRead"])],
         Access::RegistryWrite => vec![signature(&["RegistryWrite"])],
-        // An IoT Edge device, for its own modules.
+        // A device, for its own modules.
         Access::ModulesRead => [vec![signature(&["RegistryRead"])], device()].concat(),
         Access::ModulesWrite => [vec![signature(&["RegistryWrite"])], device()].concat(),
         Access::ServiceConnect => vec![signature(&["ServiceConnect"])],

@@ -41,6 +41,7 @@ use futures::future::LocalBoxFuture;
 use roost_model::Permissions;
 
 use crate::call::Call;
+use crate::json::UnknownFields;
 use crate::respond::Answer;
 
 /// One line of the table.
@@ -75,6 +76,14 @@ impl Route {
             || template.ends_with("/connection")
             || OWN.contains(&(self.method.as_str(), template))
     }
+
+    /// The treatment of unknown fields in its body.
+    pub(crate) fn unknown_fields(&self) -> UnknownFields {
+        match self.is_own() {
+            true => UnknownFields::Refuse,
+            false => UnknownFields::Ignore,
+        }
+    }
 }
 
 impl std::fmt::Debug for Route {
@@ -90,9 +99,9 @@ pub(crate) enum Access {
     RegistryRead,
     /// A shared access policy with RegistryWrite.
     RegistryWrite,
-    /// A shared access policy with RegistryRead, or the IoT Edge device whose modules they are.
+    /// A shared access policy with RegistryRead, or the device whose modules they are.
     ModulesRead,
-    /// A shared access policy with RegistryWrite, or the IoT Edge device whose modules they are.
+    /// A shared access policy with RegistryWrite, or the device whose modules they are.
     ModulesWrite,
     /// A shared access policy with ServiceConnect.
     ServiceConnect,
@@ -123,8 +132,8 @@ impl Access {
         }
     }
 
-    /// Whether an IoT Edge device may call with its own credential, for its own modules.
-    pub(crate) fn is_for_edge_devices(self) -> bool {
+    /// Whether a device may call with its own credential, for its own modules.
+    pub(crate) fn is_for_module_owners(self) -> bool {
         matches!(self, Access::ModulesRead | Access::ModulesWrite)
     }
 }

@@ -4,8 +4,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Method;
 use roost_model::DeviceId;
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value;
 
 use super::client::REQUEST_TIMEOUT;
 use super::{ServiceClient, ServiceError};
@@ -21,6 +21,20 @@ pub(crate) struct Draft {
     pub(crate) properties: Vec<(String, String)>,
     /// `none`, `positive`, `negative` or `full`.
     pub(crate) ack: Option<String>,
+}
+
+/// A message as the hub reads it.
+#[derive(Debug, Serialize)]
+struct BatchItem<'a> {
+    /// Base64.
+    body: String,
+    #[serde(serialize_with = "in_order")]
+    properties: &'a [(String, String)],
+}
+
+/// Writes an object whose fields keep their order, which those of a [`Value`] do not.
+fn in_order<S: Serializer>(pairs: &[(String, String)], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(pairs.iter().map(|(name, value)| (name, value)))
 }
 
 /// The hub's receipt for an enqueued message.
@@ -56,18 +70,16 @@ impl ServiceClient {
         device: &DeviceId,
         draft: &Draft,
     ) -> Result<Enqueued, ServiceError> {
-        let properties: Map<String, Value> = draft
-            .properties
-            .iter()
-            .map(|(name, value)| (name.clone(), Value::from(value.as_str())))
-            .collect();
-        let item = json!([{ "body": STANDARD.encode(&draft.body), "properties": properties }]);
+        let item = BatchItem {
+            body: STANDARD.encode(&draft.body),
+            properties: &draft.properties,
+        };
         let path = ["devices", device.as_str(), "messages", "devicebound"];
         let mut request = self
             .request(Method::POST, &path, &[])
             .header("Content-Type", BATCH)
             .timeout(REQUEST_TIMEOUT)
-            .body(item.to_string());
+            .json(&[item]);
         if let Some(ack) = &draft.ack {
             request = request.header("iothub-ack", ack);
         }

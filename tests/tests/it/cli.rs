@@ -51,7 +51,7 @@ async fn run(words: &[&str], input: &[u8]) -> Output {
 }
 
 /// What a command that must succeed prints.
-async fn roost(words: &[&str]) -> String {
+pub(crate) async fn roost(words: &[&str]) -> String {
     roost_given(words, b"").await
 }
 

@@ -2,7 +2,9 @@
 
 mod connections;
 mod device_side;
+mod property_order;
 mod reading;
 mod refused;
+mod unknown_fields;
 
 pub(crate) use refused::expect;

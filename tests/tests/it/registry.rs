@@ -2,8 +2,8 @@
 
 mod bulk;
 mod connection;
-mod edge;
 mod keys;
+mod own_modules;
 mod queries;
 mod scopes;
 mod transfer;

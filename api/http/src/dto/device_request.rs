@@ -129,7 +129,7 @@ mod tests {
     use crate::json;
 
     fn check(json: &str) -> Result<super::DeviceFields, crate::error::ApiError> {
-        let request: DeviceRequest = json::read("the body", json)?;
+        let request: DeviceRequest = json::UnknownFields::Ignore.read("the body", json)?;
         request.check(&DeviceId::parse("dev1").unwrap())
     }
 
@@ -141,12 +141,12 @@ mod tests {
     }
 
     #[test]
-    fn read_only_members_are_ignored_and_unknown_ones_refused() {
+    fn read_only_and_unknown_fields_are_ignored() {
         let json = r#"{"deviceId":"dev1","etag":"x","generationId":7,"attributes":{"a":[1]},
             "connectionState":"Connected","cloudToDeviceMessageCount":3}"#;
         check(json).unwrap();
-        let refused = check(r#"{"deviceId":"dev1","state":"disabled"}"#).unwrap_err();
-        assert!(refused.to_string().contains("`status`"), "{refused}");
+        let fields = check(r#"{"deviceId":"dev1","state":"disabled"}"#).unwrap();
+        assert_eq!(fields.status, Status::Enabled);
     }
 
     #[test]

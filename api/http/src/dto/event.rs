@@ -8,6 +8,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use super::Properties;
+
 /// One event as a back end reads it. The names of system properties are those of the Event Hubs
 /// side (IoT Hub developer guide, "Read from the built-in endpoint").
 #[derive(Debug, Serialize, ToSchema)]
@@ -24,7 +26,7 @@ pub(crate) struct EventDocument {
     system_properties: Map<String, Value>,
     /// The application properties; one without a value is null.
     #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
-    properties: Map<String, Value>,
+    properties: Properties,
     /// Base64.
     body: String,
     /// The body as text, when it is UTF-8.
@@ -36,11 +38,7 @@ impl EventDocument {
     pub(crate) fn new(partition: PartitionId, stored: &StoredEvent) -> Result<Self, RecordError> {
         let event = stored.record.event()?;
         let enqueued = stored.enqueued_at.to_iso();
-        let properties = event
-            .properties
-            .into_iter()
-            .map(|(name, value)| (name, value.map_or(Value::Null, Value::String)))
-            .collect();
+        let properties = event.properties.into_iter().collect();
         let mut system: Map<String, Value> = event
             .system
             .into_iter()

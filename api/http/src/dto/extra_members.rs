@@ -1,19 +1,27 @@
-//! Members that a request may have besides those that its type reads.
-//!
-//! Back ends send documents back as they got them, and the request classes of SDKs have members that only answers
-//! fill. Taken from the classes of the SDKs for C#, Java, Node, Python and Go, previews included, from the `az`
-//! command's extension, IoT Explorer and the identity service of IoT Edge.
+//! The treatment of fields that a request's type does not read, where it is not the route's usual one.
 
-/// Members beside those that a type reads.
+use super::ImportMode;
+
+/// Fields beside those that a type reads.
 #[derive(Debug)]
 pub(crate) struct ExtraMembers {
-    /// Whatever their values are, they change nothing.
-    pub(crate) passed_over: &'static [&'static [&'static str]],
-    /// Members that belong further in, with the path to where.
+    /// Read-only fields of answers, which even Roost's own routes accept: people send back what they got.
+    pub(crate) passed_over: &'static [&'static str],
+    /// Fields that belong further in, with the path to where.
     pub(crate) further_in: &'static [(&'static str, &'static str)],
+    /// The field whose misspelling is refused even on IoT Hub's routes.
+    pub(crate) decisive: Option<DecisiveField>,
 }
 
-/// The read-only members of a device or module.
+/// An optional field whose default does the opposite of what its sender may have meant.
+#[derive(Debug)]
+pub(crate) struct DecisiveField {
+    pub(crate) name: &'static str,
+    pub(crate) last_word: &'static str,
+    pub(crate) is_value: fn(&str) -> bool,
+}
+
+/// The read-only fields of a device or module, from the classes of the SDKs for C#, Java, Node, Python and Go.
 const OF_AN_IDENTITY: &[&str] = &[
     "attributes",
     "cloudToDeviceMessageCount",
@@ -31,26 +39,6 @@ const OF_AN_IDENTITY: &[&str] = &[
     "securityScope",
     "shouldRequestCert",
     "statusUpdatedTime",
-];
-
-/// The members of a twin that come from the registry.
-const OF_A_TWIN: &[&str] = &[
-    "authentication",
-    "authenticationType",
-    "capabilities",
-    "connectionStatus",
-    "deviceEtag",
-    "deviceId",
-    "deviceScope",
-    "etag",
-    "managedBy",
-    "moduleId",
-    "parentScopes",
-    "status",
-    "statusReason",
-    "statusUpdateTime",
-    "version",
-    "x509Thumbprint",
 ];
 
 /// Where the parts of credentials stand in an identity.
@@ -72,80 +60,33 @@ const CREDENTIALS: &[(&str, &str)] = &[
     ("reported", "properties.reported"),
 ];
 
-static NOTHING: ExtraMembers = ExtraMembers {
+const NOTHING: ExtraMembers = ExtraMembers {
     passed_over: &[],
     further_in: &[],
+    decisive: None,
 };
 
-/// By the name of the type.
-static ALL: [(&str, ExtraMembers); 8] = [
-    (
-        "DeviceRequest",
-        ExtraMembers {
-            passed_over: &[
-                OF_AN_IDENTITY,
-                &["etag", "managedBy", "moduleId", "properties", "tags"],
-            ],
-            further_in: CREDENTIALS,
-        },
-    ),
-    (
-        "ModuleRequest",
-        ExtraMembers {
-            passed_over: &[
-                OF_AN_IDENTITY,
-                &["capabilities", "deviceScope", "etag", "parentScopes"],
-                &["status", "statusReason"],
-            ],
-            further_in: CREDENTIALS,
-        },
-    ),
-    (
-        "ImportRequest",
-        ExtraMembers {
-            passed_over: &[OF_AN_IDENTITY],
-            further_in: CREDENTIALS,
-        },
-    ),
-    (
-        "TwinRequest",
-        ExtraMembers {
-            passed_over: &[OF_AN_IDENTITY, OF_A_TWIN],
-            further_in: &[("desired", "properties.desired")],
-        },
-    ),
-    (
-        "TwinRequestProperties",
-        ExtraMembers {
-            passed_over: &[&["reported"]],
-            further_in: &[],
-        },
-    ),
-    (
-        "MethodRequest",
-        ExtraMembers {
-            passed_over: &[&["status"]],
-            further_in: &[],
-        },
-    ),
-    (
-        "PolicyRequest",
-        ExtraMembers {
-            passed_over: &[&["etag"]],
-            further_in: &[],
-        },
-    ),
-    (
-        "CheckpointRequest",
-        ExtraMembers {
-            passed_over: &[&["consumerGroup", "offset", "partition", "updatedTimeUtc"]],
-            further_in: &[],
-        },
-    ),
-];
-
-/// The extra members that an object of this type may have.
+/// The extra fields of the type with this name.
 pub(crate) fn extra_members(type_name: &str) -> &'static ExtraMembers {
-    let found = ALL.iter().find(|(name, _)| *name == type_name);
-    found.map_or(&NOTHING, |(_, beside)| beside)
+    match type_name {
+        "ImportRequest" => &ExtraMembers {
+            passed_over: OF_AN_IDENTITY,
+            further_in: CREDENTIALS,
+            // Without it, a line that should delete a device creates one.
+            decisive: Some(DecisiveField {
+                name: "importMode",
+                last_word: "mode",
+                is_value: |text| ImportMode::parse(text).is_ok(),
+            }),
+        },
+        "PolicyRequest" => &ExtraMembers {
+            passed_over: &["etag"],
+            ..NOTHING
+        },
+        "CheckpointRequest" => &ExtraMembers {
+            passed_over: &["consumerGroup", "offset", "partition", "updatedTimeUtc"],
+            ..NOTHING
+        },
+        _ => &NOTHING,
+    }
 }

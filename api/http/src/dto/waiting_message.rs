@@ -9,6 +9,8 @@ use roost_model::{Event, QueuedMessage};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::Properties;
+
 /// A message that waits for a device, or that the device holds.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = WaitingMessage)]
@@ -46,7 +48,8 @@ struct MessageDocument {
     ack: &'static str,
     /// By the names that events have, such as `message-id`.
     system_properties: BTreeMap<&'static str, String>,
-    properties: BTreeMap<String, Option<String>>,
+    #[schema(value_type = BTreeMap<String, Option<String>>)]
+    properties: Properties,
     /// Base64.
     body: String,
     /// The body as text, when it is UTF-8.

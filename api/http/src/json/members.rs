@@ -1,23 +1,26 @@
 //! Checks the members of objects while serde reads them: it knows which ones a type has, and what nobody asked for
 //! would be lost otherwise.
 
-use std::cell::Cell;
 use std::fmt;
 
 use serde::de::{
-    DeserializeSeed, Deserializer, Error as _, IgnoredAny, IntoDeserializer as _, MapAccess,
-    SeqAccess, Visitor,
+    DeserializeSeed, Deserializer, Error as _, IntoDeserializer as _, MapAccess, SeqAccess, Visitor,
 };
+use serde_json::value::RawValue;
 
+use super::UnknownFields;
+use super::findings::Findings;
 use super::names::{Member, Members};
 use crate::error::ApiError;
+
+/// Ignored fields of one document that the log names.
+const LOGGED_FIELDS: usize = 8;
 
 /// A part of serde's machinery whose objects are checked.
 pub(super) struct Checked<'a, T> {
     inner: T,
     at: Place<'a>,
-    /// The detailed error, for which serde's errors have no room.
-    fault: &'a Cell<Option<ApiError>>,
+    findings: &'a Findings,
 }
 
 /// Where in the document something stands.
@@ -39,6 +42,8 @@ struct Entries<'a, A> {
     map: Checked<'a, A>,
     members: Members,
     seen: Vec<&'static str>,
+    /// An ignored field, and the decisive one that it seems to stand for.
+    misspelt: Option<(String, &'static str)>,
 }
 
 /// The elements of an array.
@@ -64,25 +69,37 @@ impl fmt::Display for Place<'_> {
 // === impl Checked ===
 
 impl<'a, T> Checked<'a, T> {
-    pub(super) fn new(inner: T, fault: &'a Cell<Option<ApiError>>) -> Self {
+    pub(super) fn new(inner: T, findings: &'a Findings) -> Self {
         let at = Place::Top;
-        Checked { inner, at, fault }
+        Checked {
+            inner,
+            at,
+            findings,
+        }
     }
 
     /// Something else at the same place.
     fn with<U>(&self, inner: U) -> Checked<'a, U> {
-        let Checked { at, fault, .. } = *self;
-        Checked { inner, at, fault }
+        let Checked { at, findings, .. } = *self;
+        Checked {
+            inner,
+            at,
+            findings,
+        }
+    }
+
+    /// The path of a field of this object.
+    fn path(&self, name: &str) -> String {
+        let name: String = name.chars().take(64).collect();
+        match self.at {
+            Place::Top => name,
+            object => format!("{object}.{name}"),
+        }
     }
 
     fn refuse<E: serde::de::Error>(&self, name: &str, problem: &str) -> E {
-        let name: String = name.chars().take(64).collect();
-        let path = match self.at {
-            Place::Top => name,
-            object => format!("{object}.{name}"),
-        };
-        let text = format!("`{path}` {problem}");
-        self.fault.set(Some(ApiError::invalid(text)));
+        let text = format!("`{}` {problem}", self.path(name));
+        self.findings.set_fault(ApiError::invalid(text));
         E::custom("a member is wrong")
     }
 }
@@ -190,11 +207,37 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Object<'_, V> {
             map,
             members: self.members,
             seen: Vec::new(),
+            misspelt: None,
         })
     }
 }
 
 // === impl Entries ===
+
+impl<'de, A: MapAccess<'de>> Entries<'_, A> {
+    /// Skips the value of an unknown field.
+    fn ignore(&mut self, name: String) -> Result<(), A::Error> {
+        let value: &RawValue = self.map.inner.next_value()?;
+        if self.map.findings.add_ignored(value) <= LOGGED_FIELDS {
+            tracing::debug!(
+                field = ?self.map.path(&name),
+                "an unknown field of the body is ignored: {}",
+                self.members.advice(&name)
+            );
+        }
+        if self.misspelt.is_none()
+            && let Some(meant) = self.members.decisive_field_meant(&name, value)
+        {
+            self.misspelt = Some((name, meant));
+        }
+        Ok(())
+    }
+
+    fn refuse_unknown(&self, name: &str, advice: &str) -> A::Error {
+        self.map
+            .refuse(name, &format!("is not known here: {advice}"))
+    }
+}
 
 impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
     type Error = A::Error;
@@ -206,7 +249,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
         while let Some(member) = self.map.inner.next_key_seed(&self.members)? {
             match member {
                 Member::PassedOver => {
-                    self.map.inner.next_value::<IgnoredAny>()?;
+                    self.map.findings.add_ignored(self.map.inner.next_value()?);
                 }
                 Member::Read(name) if self.seen.contains(&name) => {
                     let problem = "is there more than once, perhaps in another letter case";
@@ -216,13 +259,20 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
                     self.seen.push(name);
                     return seed.deserialize(name.into_deserializer()).map(Some);
                 }
-                Member::Unknown(name) => {
-                    let problem = format!("is not known here: {}", self.members.advice(&name));
-                    return Err(self.map.refuse(&name, &problem));
-                }
+                Member::Unknown(name) => match self.map.findings.unknown_fields {
+                    UnknownFields::Ignore => self.ignore(name)?,
+                    UnknownFields::Refuse => {
+                        return Err(self.refuse_unknown(&name, &self.members.advice(&name)));
+                    }
+                },
             }
         }
-        Ok(None)
+        match &self.misspelt {
+            Some((name, meant)) if !self.seen.contains(meant) => {
+                Err(self.refuse_unknown(name, &format!("did you mean `{meant}`?")))
+            }
+            _ => Ok(None),
+        }
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
@@ -232,7 +282,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
         let seed = Checked {
             inner: seed,
             at: Place::Member(&self.map.at, name),
-            fault: self.map.fault,
+            findings: self.map.findings,
         };
         self.map.inner.next_value_seed(seed)
     }
@@ -250,7 +300,7 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Elements<'_, A> {
         let seed = Checked {
             inner: seed,
             at: Place::Element(&self.sequence.at, self.next),
-            fault: self.sequence.fault,
+            findings: self.sequence.findings,
         };
         self.next += 1;
         self.sequence.inner.next_element_seed(seed)

@@ -4,6 +4,7 @@ use std::fmt;
 
 use roost_model::nearest::{Reach, is_same, nearest};
 use serde::de::{DeserializeSeed, Deserializer, Visitor};
+use serde_json::value::RawValue;
 
 use crate::dto::{ExtraMembers, extra_members};
 
@@ -37,12 +38,28 @@ impl Members {
         if let Some(name) = exact.or_else(|| self.fields.iter().find(same)) {
             return Member::Read(name);
         }
-        let mut passed_over = self.beside.passed_over.iter().copied().flatten();
+        let mut passed_over = self.beside.passed_over.iter();
         if passed_over.any(|name| name.eq_ignore_ascii_case(given)) {
             Member::PassedOver
         } else {
             Member::Unknown(given.to_owned())
         }
+    }
+
+    /// The [decisive field](ExtraMembers::decisive) of the type, if an unknown field seems to be it in another
+    /// spelling: its name is almost the same, or is the last word of that name and has one of its values.
+    pub(super) fn decisive_field_meant(
+        &self,
+        given: &str,
+        value: &RawValue,
+    ) -> Option<&'static str> {
+        let field = self.beside.decisive.as_ref()?;
+        let has_its_value = || {
+            serde_json::from_str::<String>(value.get()).is_ok_and(|text| (field.is_value)(&text))
+        };
+        let is_meant = nearest(given, [field.name], Reach::Qualified).is_some()
+            || (is_same(given, field.last_word) && has_its_value());
+        is_meant.then_some(field.name)
     }
 
     /// Each once: some differ in letter case alone.

@@ -16,14 +16,14 @@ fn refusal<T: DeserializeOwned>(json: &str) -> String {
 }
 
 #[test]
-fn a_member_that_nobody_knows_is_refused_by_its_path() {
+fn own_routes_refuse_an_unknown_field_by_its_path() {
     let cases = [
         (
-            refusal::<DeviceRequest>(r#"{"authentication":{"symetricKey":null}}"#),
+            refusal::<ImportRequest>(r#"{"authentication":{"symetricKey":null}}"#),
             "`authentication.symetricKey` is not known here: did you mean `symmetricKey`?",
         ),
         (
-            refusal::<ModuleRequest>(r#"{"primaryKey":"x"}"#),
+            refusal::<ImportRequest>(r#"{"primaryKey":"x"}"#),
             "`primaryKey` is not known here: did you mean `authentication.symmetricKey.primaryKey`?",
         ),
         (
@@ -35,32 +35,60 @@ fn a_member_that_nobody_knows_is_refused_by_its_path() {
             "`deviceId` is not known here: did you mean `id`?",
         ),
         (
-            refusal::<TwinRequest>(r#"{"desired":{"x":1}}"#),
-            "`desired` is not known here: did you mean `properties.desired`?",
-        ),
-        (
-            refusal::<TwinRequest>(r#"{"x":1}"#),
-            "`x` is not known here: there is tags, properties",
-        ),
-        (
-            refusal::<QueryRequest>(r#"{"sql":"SELECT *"}"#),
-            "`sql` is not known here: there is query",
-        ),
-        (
-            refusal::<RegenerateKeysRequest>(r#"{"devices":[{"id":"a"},{"Device":"b"}]}"#),
-            "`devices[1].Device` is not known here: there is id, moduleId",
+            refusal::<ImportRequest>(r#"{"properties":{"x":1}}"#),
+            "`properties.x` is not known here: there is desired, reported",
         ),
     ];
     for (told, expected) in cases {
         assert_eq!(told, expected);
     }
     for told in [
-        refusal::<MethodRequest>(r#"{"methodname":"m","paylod":1}"#),
         refusal::<PolicyRequest>(r#"{"right":"ServiceConnect"}"#),
         refusal::<CheckpointRequest>(r#"{"sequence_nr":1}"#),
         refusal::<JoinRequest>(r#"{"id":1,"adress":"a:1"}"#),
     ] {
         assert!(told.contains("did you mean"), "{told}");
+    }
+}
+
+fn lenient<T: DeserializeOwned + std::fmt::Debug>(json: &str) -> Result<String, String> {
+    let read = UnknownFields::Ignore.read::<T>("the body", json);
+    read.map(|read| format!("{read:?}"))
+        .map_err(|error| error.text().to_owned())
+}
+
+#[test]
+fn routes_of_iot_hub_ignore_unknown_fields_at_any_depth() {
+    fn check<T: DeserializeOwned + std::fmt::Debug>(template: &str) {
+        let own = r#""location":{"a":[1,null]},"iccid":89490200001234567890,"Statuss":1,"#;
+        let plain = lenient::<T>(&template.replace('+', "")).unwrap();
+        assert_eq!(lenient::<T>(&template.replace('+', own)), Ok(plain));
+    }
+    let identity = r#"{+"authentication":{+"symmetricKey":{+"primaryKey":"a"}}}"#;
+    check::<DeviceRequest>(identity);
+    check::<ModuleRequest>(identity);
+    check::<Vec<ImportRequest>>(r#"[{+"id":"a","capabilities":{+"iotEdge":true}}]"#);
+    check::<TwinRequest>(r#"{+"properties":{+"desired":{"x":1}}}"#);
+    check::<MethodRequest>(r#"{+"methodName":"m"}"#);
+    check::<QueryRequest>(r#"{+"query":"q"}"#);
+    check::<RegenerateKeysRequest>(r#"{+"devices":[{+"id":"a"}]}"#);
+    let kept = r#"{"n":89490200001234567890,"tags":{"iccid":89490200001234567890}}"#;
+    let told = lenient::<TwinRequest>(kept).unwrap_err();
+    assert!(told.contains("tags.iccid"), "{told}");
+}
+
+#[test]
+fn a_misspelt_import_mode_is_refused_everywhere() {
+    for name in ["ImportModee", "import_mode", "imprtMode", "mode"] {
+        let json = format!(r#"[{{"id":"a"}},{{"{name}":"delete","id":"b"}}]"#);
+        let told = format!("`[1].{name}` is not known here: did you mean `importMode`?");
+        assert_eq!(lenient::<Vec<ImportRequest>>(&json), Err(told));
+    }
+    for json in [
+        r#"{"id":"a","importDate":"today","importMode":"create"}"#,
+        r#"{"id":"a","mode":"eco"}"#,
+    ] {
+        lenient::<ImportRequest>(json).unwrap();
     }
 }
 
@@ -84,7 +112,7 @@ fn letter_case_does_not_matter_and_the_same_member_twice_does() {
 #[test]
 fn members_that_sdks_send_back_are_passed_over() {
     fn check<T: DeserializeOwned>(name: &str) {
-        let names = extra_members(name).passed_over.iter().copied().flatten();
+        let names = extra_members(name).passed_over.iter();
         let members: Vec<String> = names
             .map(|name| format!(r#""{name}":[{{"a":null}}]"#))
             .collect();
@@ -92,11 +120,7 @@ fn members_that_sdks_send_back_are_passed_over() {
         let json = format!("{{{}}}", members.join(","));
         read::<T>("the body", &json).unwrap();
     }
-    check::<DeviceRequest>("DeviceRequest");
-    check::<ModuleRequest>("ModuleRequest");
     check::<ImportRequest>("ImportRequest");
-    check::<TwinRequest>("TwinRequest");
-    check::<MethodRequest>("MethodRequest");
     check::<PolicyRequest>("PolicyRequest");
     check::<CheckpointRequest>("CheckpointRequest");
 }
@@ -122,7 +146,9 @@ fn a_whole_number_that_would_lose_digits_is_refused_unless_it_is_passed_on() {
     let told = refusal::<TwinRequest>(r#"{"tags":{"iccid":89490200001234567890}}"#);
     assert!(told.contains("tags.iccid"), "{told}");
     let json = r#"{"methodName":"m","payload":89490200001234567890}"#;
-    read_to_pass_on::<MethodRequest>("the body", json).unwrap();
+    UnknownFields::Ignore
+        .read_to_pass_on::<MethodRequest>("the body", json)
+        .unwrap();
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! Parses a JSON batch of messages.
 
-use std::collections::BTreeMap;
-
 use actix_web::web::Bytes;
 use base64::Engine as _;
 use base64::alphabet;
@@ -12,8 +10,9 @@ use utoipa::ToSchema;
 
 use super::check_size;
 use super::property::{Property, classify, is_name, system_value};
+use crate::dto::Properties;
 use crate::error::ApiError;
-use crate::json;
+use crate::json::{self, UnknownFields};
 
 /// The content type that makes a request a batch.
 pub(crate) const BATCH_CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.json";
@@ -34,7 +33,8 @@ pub(crate) struct BatchItem {
     base64_encoded: Option<bool>,
     /// `iothub-messageid` and the like, and `iothub-app-<name>` for properties of the application.
     #[serde(default)]
-    properties: BTreeMap<String, Option<String>>,
+    #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
+    properties: Properties,
 }
 
 /// Reads a batch: all of it or nothing.
@@ -43,7 +43,7 @@ pub(crate) struct BatchItem {
 /// empty batch or a property that is not allowed, MessageTooLarge for one message or all together
 /// over the limit or too many messages. Texts name the message by its place, from 0.
 pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, ApiError> {
-    let items = items(body)?;
+    let items = items(body, UnknownFields::Ignore)?;
     if items.is_empty() {
         return Err(ApiError::invalid("the batch is empty"));
     }
@@ -69,18 +69,18 @@ pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, Ap
     Ok(events)
 }
 
-/// Reads a batch that must hold exactly one message, whatever its size.
+/// Reads a batch that must hold exactly one message, whatever its size. Only a route of Roost's own takes one.
 ///
 /// Errors: as [`parse_batch`].
 pub(super) fn one_item(body: &[u8]) -> Result<Event, ApiError> {
-    match <[BatchItem; 1]>::try_from(items(body)?) {
+    match <[BatchItem; 1]>::try_from(items(body, UnknownFields::Refuse)?) {
         Ok([item]) => read_item(0, item),
         Err(_) => Err(ApiError::invalid("the batch must hold one message")),
     }
 }
 
-fn items(body: &[u8]) -> Result<Vec<BatchItem>, ApiError> {
-    json::read_to_pass_on("the batch", &json::text(body)?)
+fn items(body: &[u8], unknown_fields: UnknownFields) -> Result<Vec<BatchItem>, ApiError> {
+    unknown_fields.read_to_pass_on("the batch", &json::text(body)?)
 }
 
 fn read(place: usize, item: BatchItem, limits: &Limits) -> Result<Event, ApiError> {

@@ -1,6 +1,6 @@
 //! Parses one message from headers and a raw body.
 
-use actix_web::http::header::HeaderMap;
+use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue};
 use actix_web::web::Bytes;
 use roost_model::{Event, Limits};
 
@@ -31,7 +31,7 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
         properties: Vec::new(),
         body,
     };
-    for (name, value) in headers {
+    for (name, value) in in_order(headers) {
         let name = name.as_str();
         let property = classify(name);
         if matches!(property, Property::Ignored | Property::Foreign) {
@@ -65,6 +65,16 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
         }
     }
     Ok(event)
+}
+
+/// The headers of a request in the order in which they were sent.
+///
+/// The framework keeps them in a hash map. But each value is a slice of the one buffer that holds the request's head
+/// (`set_headers` in actix-http's decoder), so their addresses have the order.
+fn in_order(headers: &HeaderMap) -> Vec<(&HeaderName, &HeaderValue)> {
+    let mut headers: Vec<_> = headers.iter().collect();
+    headers.sort_unstable_by_key(|(_, value)| value.as_bytes().as_ptr());
+    headers
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::{BulkError, BulkResult, ErrorBody, ImportRequest, LineName};
 use crate::error::ApiError;
+use crate::json::UnknownFields;
 use crate::respond::Answer;
 use crate::rights::check_twin;
 use crate::{json, offload, respond};
@@ -32,11 +33,11 @@ const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
 pub(crate) async fn post(mut call: Call) -> Answer {
     let (limits, has_twins) = (call.edge().limits(), call.caller().has_twins());
     let body = call.json_body().await?;
-    let size = body.len();
+    let (size, unknown_fields) = (body.len(), call.unknown_fields);
     let read = move || {
         let text = json::text(&body)?;
         check_count(&text, limits.max_bulk_operations as usize)?;
-        Operations::read(json::read("the body", &text)?, &limits, has_twins)
+        Operations::read(unknown_fields.read("the body", &text)?, &limits, has_twins)
     };
     let Operations {
         names,
@@ -139,7 +140,7 @@ fn result(errors: Vec<BulkError>, error: Option<ErrorBody>) -> BulkResult {
 ///
 /// Errors: ArgumentInvalid for more than `most`, DeserializationError for what is no list.
 fn check_count(text: &str, most: usize) -> Result<(), ApiError> {
-    let operations: Vec<IgnoredAny> = json::read_to_pass_on("the body", text)?;
+    let operations: Vec<IgnoredAny> = UnknownFields::Ignore.read_to_pass_on("the body", text)?;
     if operations.len() > most {
         let text = format!("a call has at most {most} operations");
         return Err(ApiError::invalid(text));

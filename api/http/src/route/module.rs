@@ -10,7 +10,7 @@ use crate::headers::{if_match, if_none_match};
 use crate::respond::Answer;
 use crate::{credentials, respond};
 
-/// Lists the modules of a device. An IoT Edge device may do so with its own credential, and likewise read, change and
+/// Lists the modules of a device. The device may do so with its own credential, and likewise read, change and
 /// delete them.
 #[utoipa::path(get, path = "/devices/{id}/modules", tag = "registry",
     operation_id = "listModules",

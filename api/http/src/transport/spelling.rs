@@ -1,7 +1,8 @@
-//! Names of headers in the letter case in which a client looks for them.
+//! Names of headers in the letter case and order in which a client looks for them.
 //!
-//! HTTP has no case in them (RFC 9110, 5.1), and the framework writes lower case only. But devices with the C SDK find
-//! `ETag` and nothing else, and take the names of a message's properties as they stand there.
+//! HTTP has no case in them (RFC 9110, 5.1), and the framework writes them in lower case and in the order of a hash
+//! map. But devices with the C SDK find `ETag` and nothing else, take the names of a message's properties as they stand
+//! there, and read the properties by position.
 //!
 //! ```text
 //!  handler ─ names ─► Spelling ◄─ connection ─► Head: the next answer's first bytes, up to its empty line
@@ -31,7 +32,7 @@ pub(super) struct Head {
 // === impl Spelling ===
 
 impl Spelling {
-    /// Has the answer to this request spell these headers so. Does nothing on connections without TLS.
+    /// Has the answer to this request spell and order these headers so. Does nothing on connections without TLS.
     pub(crate) fn ask(request: &HttpRequest, names: Vec<String>) {
         if let Some(spelling) = request.conn_data::<Spelling>() {
             spelling.0.replace(names);
@@ -46,14 +47,14 @@ impl Head {
         self.spelling.clone()
     }
 
-    /// The bytes to write in place of `bytes`: a prefix of them in another letter case, or all of them.
+    /// The bytes to write in place of `bytes`: a prefix of them in another letter case and order, or all of them.
     ///
     /// `bytes` go on where the last ones were taken to, as `AsyncWrite` demands of its callers.
     pub(super) fn spelt<'a>(&'a mut self, bytes: &'a [u8]) -> &'a [u8] {
         if self.left.is_empty() {
             let names = self.spelling.0.take();
             if !names.is_empty() {
-                self.left = respelt(bytes, names).unwrap_or_default();
+                self.left = respelt(bytes, &names).unwrap_or_default();
             }
         }
         if self.left.is_empty() {
@@ -69,25 +70,27 @@ impl Head {
     }
 }
 
-/// The head that begins `bytes`, with these names. None when no head does: then it stays as it is, which is right
-/// for every client that goes by the standard.
-fn respelt(bytes: &[u8], mut names: Vec<String>) -> Option<Vec<u8>> {
+/// The head that begins `bytes`, with the lines of these names first and in this order. None when no head does: then
+/// it stays as it is, which is right for every client that goes by the standard.
+fn respelt(bytes: &[u8], names: &[String]) -> Option<Vec<u8>> {
     let end = bytes
         .windows(EMPTY_LINE.len())
         .position(|four| four == EMPTY_LINE)?;
-    let mut head = bytes.get(..end + EMPTY_LINE.len())?.to_vec();
-    if !head.starts_with(b"HTTP/") {
-        return None;
-    }
-    for line in head.split_mut(|byte| *byte == b'\n').skip(1) {
-        let length = line.iter().position(|byte| *byte == b':').unwrap_or(0);
-        let (given, _) = line.split_at_mut(length);
-        let same = |name: &String| name.as_bytes().eq_ignore_ascii_case(given);
-        if let Some(at) = names.iter().position(same) {
-            // Properties that differ in letter case alone stand in their order.
-            given.copy_from_slice(names.remove(at).as_bytes());
+    let given = bytes.get(..end + EMPTY_LINE.len())?;
+    let mut lines = given.split_inclusive(|byte| *byte == b'\n');
+    let status = lines.next().filter(|line| line.starts_with(b"HTTP/"))?;
+    let (mut head, mut others) = (status.to_vec(), lines.collect::<Vec<&[u8]>>());
+    for name in names.iter().map(String::as_bytes) {
+        let has_name = |line: &&[u8]| {
+            line.get(name.len()) == Some(&b':') && line[..name.len()].eq_ignore_ascii_case(name)
+        };
+        // The framework keeps the order of properties that differ in letter case alone.
+        if let Some(at) = others.iter().position(has_name) {
+            head.extend_from_slice(name);
+            head.extend_from_slice(&others.remove(at)[name.len()..]);
         }
     }
+    head.extend(others.concat());
     Some(head)
 }
 
@@ -98,16 +101,22 @@ mod tests {
     use super::*;
 
     const ANSWER: &[u8] =
-        b"HTTP/1.1 200 OK\r\netag: \"etag: x\"\r\niothub-app-a: 1\r\niothub-app-a: 2\r\n\
-        contenttype: text/plain\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
+        b"HTTP/1.1 200 OK\r\niothub-app-ab: 0\r\niothub-app-a: 1\r\niothub-app-a: 2\r\ndate: x\r\n\
+        contenttype: text/plain\r\netag: \"etag: x\"\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
     const SPELT: &[u8] =
-        b"HTTP/1.1 200 OK\r\nETag: \"etag: x\"\r\niothub-app-A: 1\r\niothub-app-a: 2\r\n\
-        ContentType: text/plain\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
+        b"HTTP/1.1 200 OK\r\nETag: \"etag: x\"\r\nContentType: text/plain\r\niothub-app-A: 1\r\n\
+        iothub-app-ab: 0\r\niothub-app-a: 2\r\ndate: x\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
 
     fn names() -> Vec<String> {
-        ["ETag", "ContentType", "iothub-app-A", "iothub-app-a"]
-            .map(str::to_owned)
-            .into()
+        [
+            "ETag",
+            "ContentType",
+            "iothub-app-A",
+            "iothub-app-ab",
+            "iothub-app-a",
+        ]
+        .map(str::to_owned)
+        .into()
     }
 
     /// What arrives when the socket takes these numbers of bytes, one after the other.
@@ -142,7 +151,7 @@ mod tests {
             b"HTTP/1.1 200 OK\r\netag: 1\r\n",
             b"",
         ] {
-            assert_eq!(respelt(bytes, names()), None);
+            assert_eq!(respelt(bytes, &names()), None);
         }
     }
 

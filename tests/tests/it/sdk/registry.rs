@@ -1,5 +1,5 @@
 use super::method::service_string;
-use super::python;
+use super::{node_js, python};
 use crate::fixture::{Places, TestDevice, file, node};
 
 /// The device that is cut off, its partition's leader and the back end are on three nodes.
@@ -38,4 +38,15 @@ async fn the_service_sdk_runs_bulk_operations_and_lines_go_in_and_out() {
     }
     let told = python::run("bulk.py", &arguments).await.unwrap();
     assert_eq!(told.trim(), "ok");
+}
+
+#[tokio::test]
+async fn the_node_sdk_sends_its_callers_own_fields_and_rows_of_queries() {
+    let service = node(0).address.to_string();
+    let arguments = [
+        ("owner", file().connection_strings.iothubowner.as_str()),
+        ("service", &service),
+        ("prefix", "sdk-own-fields"),
+    ];
+    node_js::run("own_fields.js", &arguments).await.unwrap();
 }

@@ -17,10 +17,10 @@ POST   /devices                                                        O W
 GET    /devices/{id}                                                   O R W
 PUT    /devices/{id}                                                   O W
 DELETE /devices/{id}                                                   O W
-GET    /devices/{id}/modules                                           O R W e
-GET    /devices/{id}/modules/{mid}                                     O R W e
-PUT    /devices/{id}/modules/{mid}                                     O W e
-DELETE /devices/{id}/modules/{mid}                                     O W e
+GET    /devices/{id}/modules                                           O R W d e
+GET    /devices/{id}/modules/{mid}                                     O R W d e
+PUT    /devices/{id}/modules/{mid}                                     O W d e
+DELETE /devices/{id}/modules/{mid}                                     O W d e
 GET    /devices/{id}/connection                                        O R W
 GET    /devices/{id}/modules/{mid}/connection                          O R W
 POST   /devices/keys/regenerate                                        O W

@@ -2,7 +2,7 @@ use super::*;
 use crate::json;
 
 fn read(json: &str, replace: bool) -> Result<TwinChange, ApiError> {
-    let request: TwinRequest = json::read("the body", json)?;
+    let request: TwinRequest = json::UnknownFields::Ignore.read("the body", json)?;
     request.into_change(replace, Precondition::None, &Limits::default())
 }
 

@@ -5,8 +5,8 @@ use actix_web::http::header::{HeaderName, HeaderValue};
 use roost_actors::client::ReceivedMessage;
 use roost_model::{Acknowledge, Identity, SystemProperty};
 
-/// Writes the headers that the device SDKs read, and gives the names that have to be spelt as they are here. A
-/// property that HTTP has no header for is left out.
+/// Writes the headers that the device SDKs read, and gives the names that have to be spelt and ordered as they are
+/// here. A property that HTTP has no header for is left out.
 pub(crate) fn describe(
     response: &mut HttpResponseBuilder,
     identity: &Identity,

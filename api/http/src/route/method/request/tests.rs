@@ -2,7 +2,7 @@ use super::*;
 use crate::json;
 
 fn call(json: &str) -> Result<MethodCall, u32> {
-    let request = json::read_to_pass_on::<MethodRequest>("the body", json);
+    let request = json::UnknownFields::Ignore.read_to_pass_on::<MethodRequest>("the body", json);
     let call = request.and_then(|request| request.into_call(16));
     call.map_err(|error| error.code().number)
 }

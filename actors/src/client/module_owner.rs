@@ -1,4 +1,4 @@
-//! The registry rights of an IoT Edge device itself.
+//! The registry rights of a device itself.
 
 use roost_model::{AuthScope, DeviceId, ErrorCode, Identity};
 
@@ -9,12 +9,11 @@ use crate::wire::error::HubError;
 use crate::wire::session::ProveCredential;
 
 impl HubClient {
-    /// Whether an IoT Edge device may manage its modules: it shows its own credential, as when it connects. It may
+    /// Whether a device may manage its modules: it shows its own credential, as when it connects. It may
     /// read, create, change and delete these, and nothing else in the registry.
     ///
     /// # Errors
-    /// 401003 for a credential that does not fit and for a policy's token, 401002 for a device that is no IoT Edge
-    /// device, 403012 for one that is disabled.
+    /// 401003 for a credential that does not fit and for a policy's token, 403012 for a device that is disabled.
     pub async fn verify_module_owner(
         &self,
         device: &DeviceId,
@@ -33,13 +32,6 @@ impl HubClient {
             let reason =
                 "a device manages its modules with its own credential, not with a policy's";
             return Err(HubError::new(ErrorCode::IotHubUnauthorized, reason));
-        }
-        if !self.identity(&identity).await?.record.iot_edge {
-            let reason = format!(
-                "{device} is no IoT Edge device: only those manage their modules, for others a policy with \
-                 RegistryWrite does"
-            );
-            return Err(HubError::new(ErrorCode::IotHubUnauthorizedAccess, reason));
         }
         Ok(())
     }

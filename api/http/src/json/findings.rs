@@ -1,0 +1,56 @@
+//! The refused and ignored fields of a document that is being read.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Range;
+
+use serde_json::value::RawValue;
+
+use super::UnknownFields;
+use crate::error::ApiError;
+
+/// The state that all parts of one document's deserializer share.
+pub(super) struct Findings {
+    pub(super) unknown_fields: UnknownFields,
+    /// The detailed error, for which serde's errors have no room.
+    fault: Cell<Option<ApiError>>,
+    /// The addresses of ignored values, which are slices of the document's text.
+    ignored: RefCell<Vec<Range<usize>>>,
+}
+
+impl Findings {
+    pub(super) fn new(unknown_fields: UnknownFields) -> Self {
+        Findings {
+            unknown_fields,
+            fault: Cell::new(None),
+            ignored: RefCell::default(),
+        }
+    }
+
+    pub(super) fn set_fault(&self, fault: ApiError) {
+        self.fault.set(Some(fault));
+    }
+
+    pub(super) fn take_fault(&self) -> Option<ApiError> {
+        self.fault.take()
+    }
+
+    /// Records an ignored value, and returns how many there are now.
+    pub(super) fn add_ignored(&self, value: &RawValue) -> usize {
+        let start = value.get().as_ptr().addr();
+        let mut ignored = self.ignored.borrow_mut();
+        ignored.push(start..start + value.get().len());
+        ignored.len()
+    }
+
+    /// The document that was read from `text`, with `0` in place of each ignored value.
+    pub(super) fn without_ignored_values(&self, text: &str) -> Vec<u8> {
+        let (mut bytes, base) = (text.as_bytes().to_vec(), text.as_ptr().addr());
+        for value in self.ignored.borrow().iter() {
+            if let Some([first, rest @ ..]) = bytes.get_mut(value.start - base..value.end - base) {
+                *first = b'0';
+                rest.fill(b' ');
+            }
+        }
+        bytes
+    }
+}

@@ -1,0 +1,59 @@
+//! Devices that manage their own modules, as the C service SDK and the identity service of IoT Edge do it.
+
+use reqwest::{Method, RequestBuilder};
+use serde_json::{Value, json};
+
+use super::{answer, ask};
+use crate::fixture::{TestDevice, owner};
+
+/// A request with the device's own credential.
+fn as_device(device: &TestDevice, index: usize, method: Method, path: &str) -> RequestBuilder {
+    let request = owner(index).request(method, path);
+    request.header("Authorization", device.credential.token())
+}
+
+#[tokio::test]
+async fn an_enabled_device_manages_its_modules_and_nothing_else() {
+    let device = TestDevice::create("modules-own").await;
+    TestDevice::create("modules-other").await;
+    let module = "/devices/modules-own/modules/filter";
+    let put = |index| as_device(&device, index, Method::PUT, module);
+    let (status, made) = answer(put(0).json(&json!({"managedBy": "iotEdge"}))).await;
+    assert_eq!((status, &made["managedBy"]), (201, &json!("iotEdge")));
+    let (_, found) = answer(as_device(&device, 1, Method::GET, module)).await;
+    assert_eq!(found["authentication"], made["authentication"]);
+    let (_, all) = answer(as_device(
+        &device,
+        2,
+        Method::GET,
+        "/devices/modules-own/modules",
+    ))
+    .await;
+    let ids: Vec<&Value> = all
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|one| &one["moduleId"])
+        .collect();
+    assert!(ids.contains(&&json!("filter")), "{all}");
+
+    for (method, path) in [
+        (Method::GET, "/devices/modules-own"),
+        (Method::PUT, "/devices/modules-own"),
+        (Method::GET, "/devices/modules-other/modules"),
+        (Method::PUT, "/devices/modules-other/modules/filter"),
+        (Method::GET, "/devices/modules-nobody/modules"),
+        (Method::GET, "/twins/modules-own/modules/filter"),
+        (Method::GET, "/devices"),
+    ] {
+        let request = as_device(&device, 0, method.clone(), path).json(&json!({}));
+        assert_eq!(answer(request).await.0, 401, "{method} {path}");
+    }
+    let delete = as_device(&device, 2, Method::DELETE, module).header("If-Match", "*");
+    assert_eq!(answer(delete).await.0, 204);
+
+    let disabled = json!({"status": "disabled"});
+    let update = ask(0, Method::PUT, "/devices/modules-own", &disabled).header("If-Match", "*");
+    assert_eq!(answer(update).await.0, 200);
+    assert_eq!(answer(put(1).json(&json!({}))).await.0, 403);
+}
