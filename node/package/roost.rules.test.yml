@@ -133,6 +133,26 @@ tests:
           - exp_labels: { severity: critical, hub: b.example }
             exp_annotations:
               summary: "another machine answers for an address of b.example"
+  - name: a node fills up with connections, and then rejects new ones
+    interval: 1m
+    input_series:
+      - { series: 'roost_connection_files{instance="n1"}', values: 800+0x9 }
+      - { series: 'roost_connection_files_allowed{instance="n1"}', values: 834+0x9 }
+      - { series: 'roost_edge_connections_rejected_total{instance="n1",listener="mqtt"}', values: 0+0x7 40 90 }
+    alert_rule_test:
+      - alertname: RoostOpenFilesNearLimit
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations:
+              summary: "n1 will soon reject new connections: raise its limit of open files, or add nodes"
+      - { alertname: RoostConnectionsRejected, eval_time: 6m, exp_alerts: [] }
+      - alertname: RoostConnectionsRejected
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1 }
+            exp_annotations:
+              summary: "n1 rejects new connections: raise its limit of open files, or add nodes"
   - name: an endpoint fails in one partition, and retention overtakes it
     interval: 1m
     input_series:

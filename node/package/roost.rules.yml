@@ -54,6 +54,17 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left; a node that cannot write ends"
+      - alert: RoostOpenFilesNearLimit
+        expr: roost_connection_files > 0.9 * roost_connection_files_allowed
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} will soon reject new connections: raise its limit of open files, or add nodes"
+      - alert: RoostConnectionsRejected
+        expr: sum by (instance) (increase(roost_edge_connections_rejected_total[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} rejects new connections: raise its limit of open files, or add nodes"
       - alert: RoostCertificateEnds
         expr: roost_tls_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: warning }

@@ -108,6 +108,16 @@ impl NodeConfig {
         }
     }
 
+    /// Whether the node is in its own list of peers, and so may form a cluster.
+    pub(crate) fn is_among_peers(&self) -> bool {
+        cluster::is_founder(&self.cluster)
+    }
+
+    /// Whether the node has been started before on its data folder.
+    pub(crate) fn has_data(&self) -> bool {
+        self.storage.dir.join("state").is_dir()
+    }
+
     /// The first hub, as it is created when the cluster is formed.
     pub(crate) fn new_unit(&self, policies: Policies) -> NewUnit {
         NewUnit {
@@ -156,7 +166,8 @@ impl NodeConfig {
 
     fn validate(&self) -> Result<(), ConfigError> {
         cluster::validate(&self.cluster)?;
-        self.hub.validate(cluster::is_founder(&self.cluster))?;
+        self.hub
+            .validate(self.is_among_peers() && !self.has_data())?;
         Ok(self.hub_configuration().validate()?)
     }
 }

@@ -17,6 +17,7 @@ mod neighbours;
 mod netlink;
 mod order;
 mod server;
+mod session;
 mod sockets;
 mod tickle;
 

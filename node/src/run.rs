@@ -11,6 +11,7 @@ mod admin;
 mod certificates;
 mod deleted_hubs;
 mod files;
+mod full_disk;
 mod hub;
 mod metrics;
 mod probes;
@@ -35,6 +36,7 @@ use crate::signals::Signals;
 use crate::{owner_socket, telemetry};
 
 use certificates::Certificates;
+use files::FileLimit;
 use probes::State;
 
 /// How long the listeners may take to hand over what they have read, after the last session is drained.
@@ -60,13 +62,19 @@ struct Listeners {
 /// # Errors
 /// The node cannot start, or the cluster layer or a listener has failed.
 pub(crate) async fn run(config: NodeConfig) -> anyhow::Result<()> {
+    let folder = config.storage.dir.clone();
+    let outcome = run_until_stopped(config).await;
+    outcome.map_err(|error| full_disk::explain(error, &folder))
+}
+
+async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     let mut signals = Signals::listen()
         .context("cannot listen for signals")?
         .without_hang_up();
     // All keys will be in the node's files, and the folder may have been made by somebody else.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let instance = Instance::claim(&config.storage.dir).await?;
-    files::raise_limit();
+    let files = FileLimit::raise();
     let recorder = telemetry::start_metrics()?;
     metrics::describe();
     let version = env!("CARGO_PKG_VERSION");
@@ -74,13 +82,13 @@ pub(crate) async fn run(config: NodeConfig) -> anyhow::Result<()> {
 
     let shutdown = CancellationToken::new();
     let state = State::new(recorder);
-    probes::serve(&config.https, &state, &shutdown)?;
+    probes::serve(&config.https, &state, files.probes(), &shutdown)?;
 
     let cluster = start_cluster(&config).await?;
     state.started(cluster.clone());
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
     let mut failed = cluster.failed();
-    let listeners = match listen(&config, &cluster, &shutdown) {
+    let listeners = match listen(&config, &cluster, files, &shutdown) {
         Ok(listeners) => listeners,
         Err(error) => {
             cluster.shutdown().await;
@@ -135,12 +143,12 @@ pub(crate) async fn run(config: NodeConfig) -> anyhow::Result<()> {
 }
 
 async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
-    let mut founders = config.cluster.peers.iter();
-    let founds = founders.any(|peer| peer.id == config.cluster.node_id);
     let policies = match &config.hub.policies_file {
-        Some(file) if founds => Policies::load(file)?,
         // A node that joins a cluster needs none, so it does not matter whether the file is there.
-        Some(_) | None => Policies::none(),
+        _ if !config.is_among_peers() => Policies::none(),
+        Some(file) if file.exists() || !config.has_data() => Policies::load(file)?,
+        // Should the cluster not be formed yet after all, `roost policy recover` prints the owner's key.
+        Some(_) | None => Policies::generate(),
     };
     let transport = TcpTransport::bind(config.cluster.listen, &config.cluster.certificates)
         .with_context(|| format!("cannot listen for other nodes on {}", config.cluster.listen))?;
@@ -159,6 +167,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
 fn listen(
     config: &NodeConfig,
     cluster: &Cluster,
+    files: FileLimit,
     shutdown: &CancellationToken,
 ) -> anyhow::Result<Listeners> {
     let tls = config.tls.load()?;
@@ -169,6 +178,7 @@ fn listen(
     let sinks = Arc::new(roost_sinks::Sinks::new(config.routing.clone()));
     let hubs = Hubs::start(cluster.clone(), config.sessions.clone(), Some(sinks));
     let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
+        .within(files.budget())
         .behind(config.proxy.clone())
         .presenting(tls.clone());
     let mqtt = roost_mqtt::serve(

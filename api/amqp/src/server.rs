@@ -5,13 +5,14 @@ mod listener;
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use roost_actors::client::HubClient;
 use roost_edge::tunnel::TunnelError;
-use roost_edge::{Edge, ZeroSetting, none_is_zero};
+use roost_edge::{Acceptor, Edge, ZeroSetting, none_is_zero};
 use thiserror::Error;
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
@@ -67,6 +68,13 @@ impl ServerHandle {
     }
 }
 
+/// The kind of a listener's sockets.
+#[derive(Debug, Clone, Copy)]
+enum Transport {
+    Tls,
+    Tunnel,
+}
+
 /// The state that the accept loops share.
 #[derive(Clone)]
 struct Server {
@@ -95,7 +103,7 @@ pub fn serve(
 ) -> Result<ServerHandle, ServeError> {
     check(&config)?;
     let listeners = Listeners::bind(&config)?;
-    let addresses = listeners.addresses();
+    let addresses = listeners.addresses.clone();
     let patience = edge.longest_drain_delay() + config.shutdown_timeout;
     let server = Server {
         places: Arc::new(Semaphore::new(
@@ -109,10 +117,10 @@ pub fn serve(
     let task = tokio::spawn(async move {
         let loops = TaskTracker::new();
         for listener in listeners.tls {
-            loops.spawn(server.clone().accept_tls(listener));
+            loops.spawn(server.clone().accept(listener, Transport::Tls));
         }
         if let Some(listener) = listeners.tunnel {
-            loops.spawn(server.clone().accept_tunnelled(listener));
+            loops.spawn(server.clone().accept(listener, Transport::Tunnel));
         }
         loops.close();
         loops.wait().await;
@@ -141,42 +149,36 @@ fn check(config: &AmqpConfig) -> Result<(), ServeError> {
 }
 
 impl Server {
-    async fn accept_tls(self, listener: TcpListener) {
+    async fn accept(self, listener: Acceptor, transport: Transport) {
+        let files = self.context.edge.files();
         while let Some(place) = self.connection_permit().await {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
+            let (socket, file) = tokio::select! {
+                accepted = listener.accept(|| files.acquire("amqp")) => accepted,
                 () = self.shutdown.cancelled() => return,
             };
-            match accepted {
-                Ok((socket, peer)) => {
-                    let server = self.clone();
-                    self.connections.spawn(async move {
-                        server.over_tls(socket, peer).await;
-                        drop(place);
-                    });
+            let server = self.clone();
+            self.connections.spawn(async move {
+                if let Err(error) = server.serve(socket, transport).await {
+                    tracing::debug!(%error, "connection closed before it was served");
                 }
-                Err(error) => listener::pause_after(&error).await,
-            }
+                drop((place, file));
+            });
         }
     }
 
-    async fn accept_tunnelled(self, listener: UnixListener) {
-        while let Some(place) = self.connection_permit().await {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
-                () = self.shutdown.cancelled() => return,
-            };
-            match accepted {
-                Ok((socket, _)) => {
-                    let server = self.clone();
-                    self.connections.spawn(async move {
-                        server.over_web_socket(socket).await;
-                        drop(place);
-                    });
-                }
-                Err(error) => listener::pause_after(&error).await,
+    async fn serve(&self, socket: OwnedFd, transport: Transport) -> io::Result<()> {
+        match transport {
+            Transport::Tls => {
+                let socket = TcpStream::from_std(socket.into())?;
+                let peer = socket.peer_addr()?;
+                self.over_tls(socket, peer).await;
+            }
+            Transport::Tunnel => {
+                let socket = UnixStream::from_std(socket.into())?;
+                self.over_web_socket(socket).await;
             }
         }
+        Ok(())
     }
 
     /// Room for one more connection; none when the node stops.

@@ -18,6 +18,7 @@ use roost_model::limits::MAX_MODEL_ID_CHARS;
 use roost_model::{ErrorCode, HubName, Identity, Limits, Timestamp};
 use tokio::runtime::Handle;
 
+use crate::file_budget::FileBudget;
 use crate::metrics;
 use crate::proxy::ProxyConfig;
 use crate::refusal::Refusal;
@@ -47,6 +48,7 @@ pub struct Edge {
 struct NodeEdge {
     directory: Arc<Directory>,
     admission: Arc<Admission>,
+    files: FileBudget,
     proxies: ProxyConfig,
     tls: Option<ServerTls>,
 }
@@ -69,6 +71,7 @@ impl Edge {
             node: Arc::new(NodeEdge {
                 directory: Arc::new(Directory::new(first.clone(), hubs)),
                 admission: Arc::new(Admission::new()),
+                files: FileBudget::default(),
                 proxies: ProxyConfig::default(),
                 tls: None,
             }),
@@ -82,6 +85,18 @@ impl Edge {
     pub fn behind(mut self, proxies: ProxyConfig) -> Edge {
         Arc::make_mut(&mut self.node).proxies = proxies;
         self
+    }
+
+    /// The same with a limit on the open files of all its listeners together.
+    #[must_use]
+    pub fn within(mut self, files: FileBudget) -> Edge {
+        Arc::make_mut(&mut self.node).files = files;
+        self
+    }
+
+    /// The open files that its listeners may use.
+    pub fn files(&self) -> &FileBudget {
+        &self.node.files
     }
 
     /// The load balancers that send a PROXY protocol header.

@@ -4,7 +4,9 @@
 //! [`CloseReason`]s back into what their protocol can say. A device's rights are decided here and below, never in a
 //! protocol.
 
+mod accept;
 mod edge;
+mod file_budget;
 mod listen;
 mod metrics;
 mod opening;
@@ -21,7 +23,9 @@ mod tls;
 pub mod tunnel;
 mod twin;
 
+pub use accept::{Acceptor, Listener};
 pub use edge::{Edge, Principal, QueueRequest, Receive, Settle};
+pub use file_budget::{FileBudget, FilePermit};
 pub use listen::listen;
 pub use metrics::describe;
 pub use proxy::{Arrival, ArrivalError, InvalidNetwork, Network, ProxyConfig};

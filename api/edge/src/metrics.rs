@@ -20,6 +20,11 @@ pub fn describe() {
         "new connections of devices that wait for their turn to begin"
     );
     describe_counter!(
+        "roost_edge_connections_rejected_total",
+        Unit::Count,
+        "new connections that were closed because the node has no open file left for them, by listener"
+    );
+    describe_counter!(
         "roost_edge_refusals_total",
         Unit::Count,
         "connections and requests of devices that were refused, by protocol, error code and hub"
@@ -57,6 +62,17 @@ pub(crate) fn certificate_reloaded() {
 
 pub(crate) fn certificate_reload_failed() {
     counter!("roost_tls_certificate_reloads_total", "result" => "failed").increment(1);
+}
+
+/// Makes the series exist, so that the first rejection is an increase.
+pub(crate) fn no_connection_rejected_yet() {
+    for listener in ["mqtt", "amqp", "https"] {
+        counter!("roost_edge_connections_rejected_total", "listener" => listener).increment(0);
+    }
+}
+
+pub(crate) fn connection_rejected(listener: &'static str) {
+    counter!("roost_edge_connections_rejected_total", "listener" => listener).increment(1);
 }
 
 /// A new connection that waits, until it is dropped.

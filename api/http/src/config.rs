@@ -34,7 +34,7 @@ pub struct HttpConfig {
     /// How long a TLS handshake may take.
     #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
-    /// How long requests under way may go on after shutdown begins. Whole seconds. WebSockets have as much
+    /// How long requests under way may go on after shutdown begins. WebSockets have as much
     /// longer as the sessions' `drain`.
     #[serde(with = "humantime_serde")]
     pub drain: Duration,

@@ -15,7 +15,8 @@ use crate::respond::Answer;
 use crate::route::{Access, Route};
 use crate::router::{self, Match};
 use crate::state::Shared;
-use crate::{certificate, headers};
+use crate::transport::connection;
+use crate::{certificate, headers, respond};
 
 /// Every request comes here: find its route, check the caller, run the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
@@ -39,6 +40,10 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         .app_data::<web::Data<Shared>>()
         .cloned()
         .ok_or_else(|| ApiError::internal("the application was built without its state"))?;
+    if matches!(found.route.access, Access::Device | Access::Tunnel) && connection::is_spare() {
+        shared.state.edge.files().count_rejection("https");
+        return respond::node_is_full();
+    }
     let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
     let principal = guard(&request, &found, &edge).await?;
     Record::set_caller(&request, principal.as_ref(), found.params.get("id"));

@@ -50,7 +50,7 @@ pub use admin::{Admin, AdminError};
 pub use config::HttpConfig;
 pub use export::export_lines;
 pub use openapi::openapi;
-pub use probes::{Probes, serve_probes};
+pub use probes::{Probes, serve_probes, serve_probes_within};
 pub use server::{ServerHandle, StartError, serve};
 pub use state::HttpState;
 pub use tunnel::WebSocketTunnels;

@@ -4,9 +4,11 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix_web::http::{StatusCode, header};
 use actix_web::{HttpRequest, HttpResponse, web};
+use roost_edge::FileBudget;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
@@ -15,6 +17,11 @@ use crate::observe::RouteLabel;
 use crate::respond::{self, Answer};
 use crate::server::{Launch, ServerHandle, StartError, launch};
 use crate::{HttpConfig, observe};
+
+/// Connections of the listener by default.
+const MAX_CONNECTIONS: usize = 256;
+/// The keep-alive with fewer connections than that: idle ones must not lock out a health check.
+const SHORT_KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 /// The sources of the probes' answers.
 #[derive(Clone)]
@@ -46,15 +53,34 @@ pub fn serve_probes(
     probes: Probes,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, StartError> {
+    serve_probes_within(address, probes, MAX_CONNECTIONS, shutdown)
+}
+
+/// As [`serve_probes`], with at most `max_connections` open at a time; further ones wait to be accepted.
+///
+/// Errors: [`StartError`], before anything is served.
+pub fn serve_probes_within(
+    address: SocketAddr,
+    probes: Probes,
+    max_connections: usize,
+    shutdown: CancellationToken,
+) -> Result<ServerHandle, StartError> {
+    let usual = HttpConfig::default();
+    let keep_alive = match max_connections < MAX_CONNECTIONS {
+        true => SHORT_KEEP_ALIVE,
+        false => usual.keep_alive,
+    };
     let settings = Launch {
         name: "probes",
         listen: vec![address],
         tls: None,
         config: HttpConfig {
             workers: 1,
-            max_connections: 256,
-            ..HttpConfig::default()
+            max_connections,
+            keep_alive,
+            ..usual
         },
+        files: FileBudget::default(),
         shutdown,
     };
     launch(settings, move |service| routes(service, &probes))

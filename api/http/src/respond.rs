@@ -1,8 +1,11 @@
 //! Builds the responses of handlers.
 
 use actix_web::HttpResponse;
+use actix_web::ResponseError as _;
+use actix_web::http::ConnectionType;
 use actix_web::http::StatusCode;
 use actix_web::http::header;
+use roost_model::ErrorCode;
 use serde::Serialize;
 
 use crate::error::{ApiError, ERROR_CODE_HEADER, JSON, REQUEST_ID_HEADER};
@@ -74,4 +77,15 @@ pub(crate) fn not_modified(etag: &str) -> Answer {
 /// 204.
 pub(crate) fn nothing() -> Answer {
     Ok(HttpResponse::NoContent().finish())
+}
+
+/// 503 for a device at a node that has no open file left for it; ends the connection. The node logs the sum of these.
+pub(crate) fn node_is_full() -> Answer {
+    let text = "this node has as many connections as its limit of open files allows, try again later or at another node";
+    let mut response = ApiError::new(ErrorCode::ServiceUnavailable, text).error_response();
+    response
+        .head_mut()
+        .set_connection_type(ConnectionType::Close);
+    response.extensions_mut().insert(Expected);
+    Ok(response)
 }

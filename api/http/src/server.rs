@@ -1,7 +1,8 @@
-//! Starting the listeners, each in a thread of its own with the runtime that actix-web wants.
+//! Starting the listeners, each on threads of its own with the runtime that actix-web wants.
 
 mod front;
 mod launch;
+mod worker_thread;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub enum StartError {
     /// Nobody could be served with this.
     #[error("https {0}")]
     Zero(#[from] ZeroSetting),
-    /// The thread of the listener could not be started, or ended before it listened.
+    /// The thread of the listener could not be started.
     #[error("cannot start the thread of the listener: {0}")]
     Thread(std::io::Error),
 }
@@ -55,6 +56,7 @@ pub fn serve(
     // WebSockets stay until their protocols end them
     let drain = config.drain + state.edge.longest_drain_delay();
     let proxies = state.edge.proxies().clone();
+    let files = state.edge.files().clone();
     let shared = web::Data::new(Shared {
         state,
         body: BodyLimits {
@@ -72,6 +74,7 @@ pub fn serve(
             proxies,
             ..config.clone()
         },
+        files,
         shutdown,
     };
     launch(settings, move |service| {

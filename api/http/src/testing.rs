@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use actix_web::web::ServiceConfig;
+use roost_edge::FileBudget;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +33,7 @@ where
         listen: vec![SocketAddr::from(([127, 0, 0, 1], 0))],
         tls: None,
         config: HttpConfig::default(),
+        files: FileBudget::default(),
         shutdown: shutdown.clone(),
     };
     let handle = launch(settings, routes).unwrap();

@@ -15,6 +15,7 @@ mod registry;
 use actix_web::http::StatusCode;
 use actix_web::{FromRequest, HttpRequest, dev, web};
 use futures::StreamExt as _;
+use roost_edge::FileBudget;
 use roost_edge::tunnel::preface;
 use roost_model::ErrorCode;
 use tokio::io::AsyncWriteExt;
@@ -27,7 +28,7 @@ use crate::certificate;
 use crate::error::{ApiError, Code};
 use crate::headers::peer;
 use crate::metrics;
-use crate::respond::Answer;
+use crate::respond::{self, Answer};
 
 /// Bytes of the largest frame, unless messages may be larger. SDKs put one MQTT packet into one frame.
 const MAX_FRAME: usize = 512 * 1024;
@@ -37,11 +38,12 @@ const AROUND_MESSAGE: usize = 65_535 + 16;
 /// Answers the handshake and leaves the connection to a task of its own.
 ///
 /// Errors: 400 for a request that is no WebSocket handshake or offers no sub-protocol that the node
-/// speaks, 503 when the protocol's listener does not take the connection.
+/// speaks, 503 when the protocol's listener does not take the connection or the node has no files for it.
 pub(crate) async fn open(
     request: &HttpRequest,
     payload: web::Payload,
     tunnels: &WebSocketTunnels,
+    files: &FileBudget,
     longest_message: usize,
     shutdown: CancellationToken,
 ) -> Answer {
@@ -49,6 +51,13 @@ pub(crate) async fn open(
         let known = tunnels.protocols().collect::<Vec<_>>().join(", ");
         let text = format!("Sec-WebSocket-Protocol must offer one of: {known}");
         return Err(ApiError::invalid(text));
+    };
+    // Each end of the local stream is a file. The protocol's listener gets the permit for its end itself.
+    let files = files
+        .acquire("https")
+        .and_then(|own| files.acquire("https").map(|_| own));
+    let Some(file) = files else {
+        return respond::node_is_full();
     };
     let payload = without_error(request, payload).await?;
     let (response, session, messages) =
@@ -72,7 +81,7 @@ pub(crate) async fn open(
     let open = metrics::tunnel_opened();
     actix_web::rt::spawn(async move {
         bridge::carry(session, messages, local, shutdown).await;
-        drop(open);
+        drop((open, file));
     });
     Ok(response)
 }

@@ -3,30 +3,28 @@
 mod front;
 mod length_guard;
 mod listener;
+mod worker_thread;
 
-use std::future::Future;
 use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::{io, thread};
 
 use ntex::SharedCfg;
 use ntex::io::IoConfig;
-use ntex::rt::{DefaultRuntime, System};
-use ntex::server::{Affinity, Server, ServerBuilder, TlsConfig};
-use ntex::time::{Millis, Seconds};
+use ntex::server::TlsConfig;
+use ntex::time::Seconds;
 use ntex::util::BytePageSize;
 use ntex_mqtt::{MqttServiceConfig, QoS};
 use roost_edge::tunnel::TunnelError;
 use roost_edge::{Edge, ZeroSetting, none_is_zero};
 use thiserror::Error;
-use tokio::sync::oneshot;
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use self::front::{TlsFront, TunnelFront};
 use self::listener::Listeners;
+use self::worker_thread::WorkerThread;
 use crate::MqttConfig;
-use crate::connection::Worker;
-use crate::transport::Transport;
 
 /// Bytes of the longest CONNECT: five texts with their lengths, and what stands before them (MQTT 3.1.1, 3.1). It
 /// bounds the packets of unauthenticated clients.
@@ -69,7 +67,8 @@ pub struct Stopped;
 #[derive(Debug)]
 pub struct ServerHandle {
     addresses: Vec<SocketAddr>,
-    done: oneshot::Receiver<()>,
+    /// The outcome of each worker thread.
+    done: mpsc::Receiver<Result<(), Stopped>>,
 }
 
 impl ServerHandle {
@@ -79,8 +78,11 @@ impl ServerHandle {
     }
 
     /// Resolves when the server has stopped and its sessions are detached.
-    pub async fn stopped(self) -> Result<(), Stopped> {
-        self.done.await.map_err(|_| Stopped)
+    pub async fn stopped(mut self) -> Result<(), Stopped> {
+        while let Some(outcome) = self.done.recv().await {
+            outcome?;
+        }
+        Ok(())
     }
 }
 
@@ -96,28 +98,27 @@ pub fn serve(
 ) -> Result<ServerHandle, ServeError> {
     check(&config)?;
     let listeners = Listeners::bind(&config)?;
-    let addresses = listeners.addresses();
-    let (finished, done) = oneshot::channel();
-    let run = move || {
-        let system = System::build()
-            .name("mqtt")
-            .disable_signals()
-            .build(DefaultRuntime);
-        system.block_on(async move {
-            match start(&config, listeners, tls, edge) {
-                Ok(server) => {
-                    if run_until(server, shutdown.cancelled()).await {
-                        let _ = finished.send(());
-                    }
-                }
-                Err(error) => tracing::error!("the mqtt server can't run: {error}"),
-            }
-        });
+    ntex_tls::max_concurrent_ssl_accept(config.max_handshakes);
+    let (finished, done) = mpsc::channel(config.workers);
+    let addresses = listeners.addresses.clone();
+    let worker = WorkerThread {
+        config,
+        tls,
+        edge,
+        shutdown,
     };
-    thread::Builder::new()
-        .name("mqtt".to_owned())
-        .spawn(run)
-        .map_err(ServeError::Thread)?;
+    for number in 0..worker.config.workers {
+        let (worker, listeners, finished) = (worker.clone(), listeners.clone(), finished.clone());
+        let run = move || {
+            let outcome = catch_unwind(AssertUnwindSafe(|| worker.run(listeners)));
+            // There is room for every worker's outcome, and nobody may wait for it.
+            let _ = finished.try_send(outcome.unwrap_or(Err(Stopped)));
+        };
+        thread::Builder::new()
+            .name(format!("mqtt:worker:{number}"))
+            .spawn(run)
+            .map_err(ServeError::Thread)?;
+    }
     Ok(ServerHandle { addresses, done })
 }
 
@@ -133,56 +134,6 @@ fn check(config: &MqttConfig) -> Result<(), ServeError> {
         ("handshake_timeout", config.handshake_timeout.as_secs() == 0),
     ])?;
     Ok(())
-}
-
-/// True if the server was told to stop, false if it ended by itself.
-async fn run_until(server: Server, shutdown: impl Future<Output = ()>) -> bool {
-    tokio::select! {
-        () = shutdown => {
-            server.stop(true).await;
-            true
-        }
-        _ = server.clone() => {
-            tracing::error!("the mqtt server has stopped unexpectedly");
-            false
-        }
-    }
-}
-
-fn start(
-    config: &MqttConfig,
-    listeners: Listeners,
-    tls: Arc<rustls::ServerConfig>,
-    edge: Edge,
-) -> io::Result<Server> {
-    ntex_tls::max_concurrent_ssl_accept(config.max_handshakes);
-    let mut builder = ServerBuilder::default()
-        .name("mqtt")
-        .workers(config.workers)
-        // the node's other threads, and other nodes on this machine, want the same cores
-        .affinity(Affinity::Disabled)
-        .max_connections(config.max_connections)
-        .disable_signals()
-        .graceful_shutdown_timeout(Millis::from(
-            edge.longest_drain_delay() + config.shutdown_timeout,
-        ));
-    let handshake_timeout = config.handshake_timeout;
-    for listener in listeners.tls {
-        let (tls, edge) = (Arc::clone(&tls), edge.clone());
-        let settings = settings("mqtt-tls", config);
-        builder = builder.listen("mqtt-tls", listener, settings, async move |()| {
-            let worker = Worker::start(edge.clone(), Transport::Tls, handshake_timeout);
-            TlsFront::new(Arc::clone(&tls), worker)
-        })?;
-    }
-    if let Some(listener) = listeners.tunnel {
-        let settings = settings("mqtt-tunnel", config);
-        builder = builder.listen_uds("mqtt-tunnel", listener, settings, async move |()| {
-            let worker = Worker::start(edge.clone(), Transport::Tunnel, handshake_timeout);
-            TunnelFront::new(worker)
-        })?;
-    }
-    Ok(builder.run())
 }
 
 /// Buffers and limits of a connection. Pages are small, as most of them serve one acknowledgement.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct AddressesConfig {
     /// Addresses outside of these are refused. With none, the node holds no address.
     pub(crate) networks: Vec<Network>,
-    /// Where `roost addresses` takes the node's orders.
+    /// Where `roost addresses` takes the node's orders. It makes a second socket beside it, with `.2` appended.
     pub(crate) socket: PathBuf,
     /// The account that the node runs as; orders of any other are refused.
     pub(crate) user: String,

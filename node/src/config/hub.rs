@@ -25,7 +25,7 @@ pub(crate) struct HubConfig {
     #[serde(default = "default_replication")]
     pub(crate) replication: u8,
     /// The shared access policies and their keys, given to the hub when it is created
-    /// (`roost pki init` writes such a file). The founding nodes need it.
+    /// (`roost pki init` writes such a file). The founding nodes need it at their first start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) policies_file: Option<PathBuf>,
     /// The events that the hub itself writes to the stream, beside telemetry: `twinChangeEvents`,
@@ -59,7 +59,7 @@ impl HubConfig {
         }
     }
 
-    pub(super) fn validate(&self, founder: bool) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self, is_founding: bool) -> Result<(), ConfigError> {
         let invalid = |key, problem: &str| Err(ConfigError::invalid(key, problem.to_owned()));
         if !(1..=MAX_PARTITIONS).contains(&self.partitions) {
             return invalid(
@@ -73,10 +73,11 @@ impl HubConfig {
                 &format!("lies between 1 and {MAX_REPLICATION}"),
             );
         }
-        if self.policies_file.is_none() && founder {
+        if self.policies_file.is_none() && is_founding {
             return invalid(
                 "hub.policies_file",
-                "is needed on the founding nodes; `roost pki init` makes one",
+                "is needed at the first start of a node that is among its `cluster.peers`, as it may form the \
+                 cluster: `roost pki init` makes one. A node that joins a cluster must not list itself",
             );
         }
         Ok(())

@@ -37,6 +37,19 @@ fn example_with_defaults_spelt_out() -> String {
 }
 
 #[test]
+fn a_node_with_data_may_list_itself_without_a_file_of_policies() {
+    let toml = EXAMPLE
+        .replace("policies_file = ", "# policies_file = ")
+        .replace("\"/var/lib/roost\"", "\"data\"");
+    with_file(&toml, |jail, file| {
+        let refused = NodeConfig::load(file).unwrap_err().to_string();
+        assert!(refused.contains("must not list itself"), "{refused}");
+        jail.create_dir("data/state").unwrap();
+        NodeConfig::load(file).unwrap();
+    });
+}
+
+#[test]
 fn the_example_loads_and_paths_start_at_its_folder() {
     with_file(EXAMPLE, |jail, file| {
         let config = NodeConfig::load(file).unwrap();

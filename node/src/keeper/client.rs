@@ -1,16 +1,19 @@
 //! The node's end of the keeper's socket.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bincode::Decode;
 use futures::FutureExt as _;
 use roost_cluster::{AddressKeeper, ClientConnection, KeeperError, Kept};
 use tokio::net::UnixStream;
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::order::{self, Order};
+use super::session::{self, Session};
 use crate::config::AddressesConfig;
 
 const DEADLINE: Duration = Duration::from_secs(2);
@@ -22,6 +25,7 @@ pub(crate) struct KeeperClient {
     socket: Option<PathBuf>,
     /// The addresses of each of the node's listeners.
     listeners: Vec<Vec<SocketAddr>>,
+    session: Mutex<Option<Session>>,
 }
 
 impl KeeperClient {
@@ -29,7 +33,30 @@ impl KeeperClient {
         Self {
             socket: (!config.networks.is_empty()).then(|| config.socket.clone()),
             listeners: listeners.iter().map(|bound| bound.to_vec()).collect(),
+            session: Mutex::default(),
         }
+    }
+
+    /// The session with the keeper; none with a keeper of release 0.2, or without one.
+    async fn session(&self, socket: &Path) -> Option<Session> {
+        let mut session = self.session.lock().await;
+        if session.as_ref().is_none_or(Session::has_ended) {
+            let stream = UnixStream::connect(session::socket_beside(socket)).await;
+            *session = stream.ok().map(Session::start);
+        }
+        session.clone()
+    }
+
+    async fn exchange(&self, socket: &Path, order: Vec<u8>) -> io::Result<Vec<u8>> {
+        if let Some(session) = self.session(socket).await
+            && let Some(answer) = session.ask(order.clone()).await
+        {
+            return Ok(answer);
+        }
+        let mut stream = UnixStream::connect(socket).await?;
+        // The answer to a refused user is there all the same.
+        let _ = order::send(&mut stream, &order).await;
+        order::receive(&mut stream).await
     }
 
     async fn ask<T: Decode<()>>(&self, ip: IpAddr, order: Order) -> Result<T, KeeperError> {
@@ -37,10 +64,8 @@ impl KeeperClient {
         let socket =
             socket.ok_or_else(|| KeeperError("its `addresses.networks` allows none".to_owned()))?;
         let exchange = async {
-            let mut stream = UnixStream::connect(socket).await?;
-            // The answer to a refused user is there all the same.
-            let _ = order::send(&mut stream, &(ip, order)).await;
-            order::receive(&mut stream).await
+            let answer = self.exchange(socket, order::encode(&(ip, order))).await?;
+            order::decode(&answer)
         };
         let answer = timeout(DEADLINE, exchange)
             .await
@@ -102,7 +127,42 @@ impl AddressKeeper for KeeperClient {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::UnixListener;
+
     use super::*;
+
+    #[tokio::test]
+    async fn orders_share_one_connection_unless_the_keeper_has_no_sessions() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = AddressesConfig {
+            networks: vec!["192.0.2.0/24".parse().unwrap()],
+            socket: folder.path().join("keeper.sock"),
+            ..AddressesConfig::default()
+        };
+        let (client, ip) = (KeeperClient::new(&config, &[]), [192, 0, 2, 1].into());
+        let answer = |released| order::encode(&Ok::<bool, KeeperError>(released));
+
+        let single = UnixListener::bind(&config.socket).unwrap();
+        tokio::spawn(async move {
+            let (mut stream, _) = single.accept().await.unwrap();
+            order::receive(&mut stream).await.unwrap();
+            order::send(&mut stream, &answer(false)).await.unwrap();
+        });
+        assert!(!client.release(ip).await.unwrap());
+
+        let sessions = UnixListener::bind(session::socket_beside(&config.socket)).unwrap();
+        tokio::spawn(async move {
+            let (stream, _) = sessions.accept().await.unwrap();
+            drop(sessions);
+            session::serve(stream, |(_, reply)| async move {
+                reply.send(answer(true)).unwrap()
+            })
+            .await;
+        });
+        for _ in 0..3 {
+            assert!(client.release(ip).await.unwrap());
+        }
+    }
 
     #[test]
     fn every_listener_must_take_connections_to_any_address_of_the_family() {

@@ -1,4 +1,7 @@
-//! What the node asks of the keeper. Each order has a connection of its own, and ends with the sender's half of it.
+//! What the node asks of the keeper.
+//!
+//! Orders travel in a [session](super::session). Release 0.2 has none: there each order has a connection of its own, and
+//! ends with the sender's half of it. Node and keeper still speak that way with a partner of that release.
 
 use std::io;
 use std::net::IpAddr;
@@ -12,7 +15,7 @@ use tokio::net::UnixStream;
 
 /// Node and keeper are restarted one after the other, so a later release must go on reading this version.
 const VERSION: u8 = 1;
-const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
+pub(super) const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
 
 /// The methods of [`roost_cluster::AddressKeeper`]. It travels behind its address, and is answered with their result.
 #[derive(Debug, Encode, Decode)]
@@ -27,13 +30,23 @@ pub(super) enum Order {
 
 pub(super) type Addressed = (IpAddr, Order);
 
-pub(super) async fn send(stream: &mut UnixStream, message: &impl Encode) -> io::Result<()> {
-    stream.write_all(&codec::encode(VERSION, message)).await?;
+pub(super) fn encode(message: &impl Encode) -> Vec<u8> {
+    codec::encode(VERSION, message)
+}
+
+pub(super) fn decode<T: Decode<()>>(bytes: &[u8]) -> io::Result<T> {
+    Ok(codec::decode(VERSION, bytes).map_err(io::Error::other)?.1)
+}
+
+/// Writes the only message of a connection.
+pub(super) async fn send(stream: &mut UnixStream, message: &[u8]) -> io::Result<()> {
+    stream.write_all(message).await?;
     stream.shutdown().await
 }
 
-pub(super) async fn receive<T: Decode<()>>(stream: &mut UnixStream) -> io::Result<T> {
+/// Reads the only message of a connection.
+pub(super) async fn receive(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     stream.take(MAX_BYTES).read_to_end(&mut bytes).await?;
-    Ok(codec::decode(VERSION, &bytes).map_err(io::Error::other)?.1)
+    Ok(bytes)
 }

@@ -13,12 +13,14 @@ use roost_cluster::{KeeperError, MAX_LISTED_CONNECTIONS};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use tokio::net::unix::pipe;
 use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::holdings::Holdings;
 use super::link::Link;
 use super::order::{self, Addressed, Order};
+use super::session::{self, Request};
 use super::{sockets, tickle};
 use crate::config::AddressesConfig;
 use crate::output::reasons;
@@ -54,6 +56,10 @@ pub(crate) async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::R
         .context("`roost addresses` needs CAP_NET_ADMIN and CAP_NET_RAW")?;
     let listener = listen(&config.socket, user.gid.as_raw())
         .with_context(|| format!("cannot listen at {}", config.socket.display()))?;
+    let beside = session::socket_beside(&config.socket);
+    let sessions = listen(&beside, user.gid.as_raw())
+        .with_context(|| format!("cannot listen at {}", beside.display()))?;
+    let (ordered, mut orders) = mpsc::channel::<(Pid, Request)>(1);
     let networks: Vec<String> = config.networks.iter().map(ToString::to_string).collect();
     tracing::info!(socket = %config.socket.display(), networks = networks.join(", "), "waiting for the node's orders");
     let mut keeper = Keeper {
@@ -72,13 +78,9 @@ pub(crate) async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::R
                 keeper.holdings.release_all("the node has ended").await;
             }
             () = sleep(next_expiry) => keeper.holdings.release_expired().await,
-            accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => keeper.obey(stream).await,
-                Err(error) => {
-                    tracing::warn!(%error, "an order was not accepted");
-                    sleep(READ).await;
-                }
-            },
+            Some((pid, request)) = orders.recv() => keeper.obey(pid, request).await,
+            stream = accept(&listener) => keeper.obey_single(stream).await,
+            stream = accept(&sessions) => keeper.start_session(stream, ordered.clone()),
         }
     }
     keeper.holdings.release_all("the keeper is stopping").await;
@@ -104,6 +106,18 @@ fn listen(path: &Path, group: u32) -> anyhow::Result<UnixListener> {
     Ok(listener)
 }
 
+async fn accept(listener: &UnixListener) -> UnixStream {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => return stream,
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a connection of the node");
+                sleep(READ).await;
+            }
+        }
+    }
+}
+
 async fn ended(node: Option<&(Pid, pipe::Receiver)>) {
     match node {
         Some((_, process)) => drop(process.readable().await),
@@ -112,14 +126,38 @@ async fn ended(node: Option<&(Pid, pipe::Receiver)>) {
 }
 
 impl Keeper {
-    /// Changes of addresses are made before the next order is read; all else runs beside them.
-    async fn obey(&mut self, mut stream: UnixStream) {
-        let pid = match self.authorize(&stream) {
-            Ok(pid) => pid,
-            Err(error) => return answer(stream, async { Err::<(), _>(error) }),
+    /// Another user's connection is closed; its node then sends a single order, whose answer names the cause.
+    fn start_session(&self, stream: UnixStream, ordered: mpsc::Sender<(Pid, Request)>) {
+        let Ok(pid) = self.authorize(&stream) else {
+            return;
         };
-        let Ok(Ok((ip, order))) = timeout(READ, order::receive::<Addressed>(&mut stream)).await
-        else {
+        tokio::spawn(session::serve(stream, move |request| {
+            let ordered = ordered.clone();
+            async move { drop(ordered.send((pid, request)).await) }
+        }));
+    }
+
+    /// Obeys an order that has a connection of its own.
+    async fn obey_single(&mut self, mut stream: UnixStream) {
+        let (reply, answered) = oneshot::channel();
+        match self.authorize(&stream) {
+            Ok(pid) => {
+                if let Ok(Ok(order)) = timeout(READ, order::receive(&mut stream)).await {
+                    self.obey(pid, (order, reply)).await;
+                }
+            }
+            Err(error) => answer(reply, async { Err::<(), _>(error) }),
+        }
+        tokio::spawn(async move {
+            if let Ok(answer) = answered.await {
+                let _ = order::send(&mut stream, &answer).await;
+            }
+        });
+    }
+
+    /// Changes of addresses are made before the next order is read; all else runs beside them.
+    async fn obey(&mut self, pid: Pid, (order, reply): Request) {
+        let Ok((ip, order)) = order::decode::<Addressed>(&order) else {
             return;
         };
         if !self
@@ -129,20 +167,20 @@ impl Keeper {
             .any(|network| network.contains(ip))
         {
             let refusal = async { bail!("the address is outside of its `addresses.networks`") };
-            return answer::<()>(stream, refusal);
+            return answer::<()>(reply, refusal);
         }
         match order {
             Order::Hold { until } => {
                 let held = self.hold(ip, until, pid).await;
-                answer(stream, async { held });
+                answer(reply, async { held });
             }
             Order::Release => {
                 let released = self.holdings.release(ip, "the node lets it go").await;
-                answer(stream, async { released });
+                answer(reply, async { released });
             }
             Order::Check => {
                 let checked = self.holdings.check(ip).map(drop);
-                answer(stream, async { checked });
+                answer(reply, async { checked });
             }
             Order::Probe => {
                 let neighbours = self.holdings.neighbours();
@@ -151,9 +189,9 @@ impl Keeper {
                         .probe(&Link::for_address(ip)?, ip)
                         .context("cannot probe")
                 };
-                answer(stream, async { spawn_blocking(probe).await? });
+                answer(reply, async { spawn_blocking(probe).await? });
             }
-            Order::Connections => answer(stream, async move {
+            Order::Connections => answer(reply, async move {
                 let sockets = spawn_blocking(move || sockets::list(ip)).await??;
                 Ok(sockets
                     .iter()
@@ -163,7 +201,7 @@ impl Keeper {
             }),
             Order::Tickle(connections) => {
                 let is_held = self.holdings.is_held(ip);
-                answer(stream, async move {
+                answer(reply, async move {
                     ensure!(is_held, "the address is not held");
                     Ok(tickle::start(ip, connections)?)
                 });
@@ -196,12 +234,12 @@ impl Keeper {
 }
 
 fn answer<T: Encode + Send + Sync>(
-    mut stream: UnixStream,
+    reply: oneshot::Sender<Vec<u8>>,
     work: impl Future<Output = anyhow::Result<T>> + Send + 'static,
 ) {
     tokio::spawn(async move {
         let result = work.await.map_err(|error| KeeperError(reasons(&error)));
         // A node that no longer waits asks again.
-        let _ = order::send(&mut stream, &result).await;
+        let _ = reply.send(order::encode(&result));
     });
 }

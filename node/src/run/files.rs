@@ -1,23 +1,157 @@
-//! Open files: every device connection needs one.
+//! The division of the process's open files between clients' connections and everything else.
+//!
+//! ```text
+//!  limit = connections of clients + other files, as counted + headroom
+//!                                   │                          └ databases, growth of links and routes, spare
+//!                                   │                            connections for operators, probes
+//!                                   └ listeners, links, routes, databases, the address daemon
+//! ```
+//!
+//! Counting makes the budget follow the number of nodes and routes; the headroom takes what they open after the
+//! connections have used the budget up.
 
+use std::time::{Duration, Instant};
+
+use roost_edge::FileBudget;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Fewer than this are worth a warning, as a hub is expected to hold many devices.
-const ENOUGH: u64 = 65_536;
+use super::metrics;
 
-/// Raises this process's limit to what the system allows it.
-pub(super) fn raise_limit() {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::warn!(%error, "cannot raise the limit of open files");
+/// Fewer than this are worth a warning, as a hub is expected to hold many devices.
+const ENOUGH: usize = 65_536;
+
+/// The shortest time between two counts of the open files.
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+/// Counting takes at most one part in this many of the time.
+const COUNT_DUTY: u32 = 100;
+/// The shortest time between two warnings of rejected connections.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
+const DESCRIPTORS: &str = "/proc/self/fd";
+
+/// The process's limit of open files, and the parts that follow from it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct FileLimit(usize);
+
+impl FileLimit {
+    /// Raises this process's limit to what the system allows it. Must come before the databases are opened.
+    pub(super) fn raise() -> Self {
+        let mut limit = getrlimit(Resource::Nofile);
+        limit.current = limit.maximum;
+        if let Err(error) = setrlimit(Resource::Nofile, limit) {
+            tracing::warn!(%error, "cannot raise the limit of open files");
+        }
+        let files = getrlimit(Resource::Nofile).current;
+        FileLimit(
+            files
+                .and_then(|files| files.try_into().ok())
+                .unwrap_or(usize::MAX),
+        )
     }
-    match getrlimit(Resource::Nofile).current {
-        Some(files) if files < ENOUGH => tracing::warn!(
-            files,
-            "few open files are allowed, and each device needs one; raise it (LimitNOFILE= of \
-             systemd, ulimit -Hn)"
-        ),
-        files => tracing::debug!(?files, "open files"),
+
+    /// Connections of the listener for metrics and health checks.
+    pub(super) fn probes(self) -> usize {
+        (self.0 / 64).clamp(8, 256)
+    }
+
+    /// HTTPS connections of operators and back ends at a node that is full.
+    fn spare(self) -> usize {
+        (self.0 / 128).clamp(8, 64)
+    }
+
+    /// Files for new links, routes, snapshots and scans.
+    fn growth(self) -> usize {
+        (self.0 / 32).clamp(32, 1024)
+    }
+
+    /// The files for clients' connections while `others` are open for other purposes.
+    fn connections(self, others: usize) -> usize {
+        let databases = roost_engine::max_open_files(Some(self.0 as u64));
+        let headroom = databases + self.growth() + self.spare() + self.probes();
+        self.0.saturating_sub(others + headroom)
+    }
+
+    /// The budget of the listeners. A task keeps it up to date for as long as the runtime runs.
+    pub(super) fn budget(self) -> FileBudget {
+        let connections = self.connections(count_open().unwrap_or(self.growth()));
+        if self.0 < ENOUGH {
+            tracing::warn!(
+                files = self.0,
+                connections,
+                "few open files are allowed, and each connection needs one; raise it (LimitNOFILE= of \
+                 systemd, ulimit -Hn)"
+            );
+        }
+        let budget = FileBudget::new(connections, self.spare());
+        tokio::spawn(self.adjust(budget.clone()));
+        tokio::spawn(self.warn_of_rejections(budget.clone()));
+        budget
+    }
+
+    async fn adjust(self, budget: FileBudget) {
+        loop {
+            let (began, counted) = (Instant::now(), budget.clone());
+            let others = tokio::task::spawn_blocking(move || self.count_others(&counted)).await;
+            if let Ok(Some(others)) = others {
+                let connections = self.connections(others);
+                budget.set_limit(connections);
+                metrics::file_limits(self.0, connections);
+            }
+            metrics::connection_files(budget.used());
+            // Only a long count takes the time; a short one may have waited for a processor.
+            let pause = match budget.used() > ENOUGH {
+                true => COUNT_INTERVAL.max(began.elapsed() * COUNT_DUTY),
+                false => COUNT_INTERVAL,
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// The open files that are no clients' connections; none if too many connections came or went during the count.
+    fn count_others(self, budget: &FileBudget) -> Option<usize> {
+        let (before, open, after) = (budget.used(), count_open()?, budget.used());
+        (before.abs_diff(after) <= self.growth() / 8).then(|| open.saturating_sub(after))
+    }
+
+    async fn warn_of_rejections(self, budget: FileBudget) {
+        loop {
+            let rejected = budget.take_rejections();
+            if rejected == 0 {
+                tokio::time::sleep(COUNT_INTERVAL).await;
+                continue;
+            }
+            tracing::warn!(
+                rejected,
+                connections = budget.used(),
+                files = self.0,
+                "new connections are rejected: the limit of open files leaves no room for them; raise it \
+                 (LimitNOFILE= of systemd, ulimit -Hn) or add nodes"
+            );
+            tokio::time::sleep(WARNING_INTERVAL).await;
+        }
+    }
+}
+
+/// The number of open files of this process.
+pub(super) fn count_open() -> Option<usize> {
+    // Since Linux 6.2 the folder's size is that number; before, it is 0.
+    match std::fs::metadata(DESCRIPTORS).ok()?.len() {
+        0 => Some(std::fs::read_dir(DESCRIPTORS).ok()?.count()),
+        count => count.try_into().ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_get_most_of_an_ordinary_limit() {
+        let connections = |limit| FileLimit(limit).connections(70);
+        assert_eq!(connections(100), 0);
+        assert_eq!(connections(300), 142);
+        assert_eq!(connections(1024), 834);
+        assert_eq!(connections(65_536), 63_098);
+        assert_eq!(connections(1_048_576), 1_046_138);
     }
 }

@@ -1,5 +1,7 @@
 //! Compares what the configuration file says about the hub with what the hub is.
 
+use std::net::IpAddr;
+
 use roost_cluster::{Cluster, FIRST_UNIT};
 use roost_model::HubConfiguration;
 
@@ -19,7 +21,12 @@ pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration
         let Some(hub) = meta.units.get(&FIRST_UNIT) else {
             return;
         };
-        let ignored = settings::ignored(&file, &hub.settings.configuration);
+        let addresses = meta
+            .addresses
+            .iter()
+            .filter(|(_, record)| record.unit == FIRST_UNIT);
+        let addresses: Vec<IpAddr> = addresses.map(|(ip, _)| *ip).collect();
+        let ignored = ignored_settings(file, hub.settings.configuration.clone(), &addresses);
         if !ignored.is_empty() {
             let settings = ignored.join(", ");
             tracing::warn!(
@@ -29,4 +36,44 @@ pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration
             );
         }
     });
+}
+
+/// The hub's floating IPs do not count: each is an alias whatever the file says.
+fn ignored_settings(
+    mut file: HubConfiguration,
+    mut hub: HubConfiguration,
+    addresses: &[IpAddr],
+) -> Vec<String> {
+    for aliases in [&mut file.aliases, &mut hub.aliases] {
+        aliases.retain(|alias| {
+            !alias
+                .as_str()
+                .parse()
+                .is_ok_and(|ip| addresses.contains(&ip))
+        });
+    }
+    settings::ignored(&file, &hub)
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::HubName;
+
+    use super::*;
+
+    #[test]
+    fn the_alias_of_a_floating_ip_is_no_difference() {
+        let with = |aliases: &[&str]| HubConfiguration {
+            aliases: aliases
+                .iter()
+                .map(|alias| HubName::parse(alias).unwrap())
+                .collect(),
+            ..HubConfiguration::new(HubName::parse("hub.local").unwrap())
+        };
+        let (hub, floating) = (with(&["10.0.0.1", "10.0.0.61"]), [[10, 0, 0, 61].into()]);
+        let ignored = |file| ignored_settings(with(file), hub.clone(), &floating);
+        assert_eq!(ignored(&["10.0.0.1"]), [""; 0]);
+        assert_eq!(ignored(&["10.0.0.61", "10.0.0.1"]), [""; 0]);
+        assert_eq!(ignored(&["10.0.0.2"]), ["aliases"]);
+    }
 }

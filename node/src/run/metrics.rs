@@ -6,6 +6,9 @@ use roost_model::Timestamp;
 const BUILD: &str = "roost_build_info";
 const RESIDENT: &str = "process_resident_memory_bytes";
 const OPEN_FILES: &str = "process_open_fds";
+const MAX_FILES: &str = "process_max_fds";
+const CONNECTION_FILES: &str = "roost_connection_files";
+const CONNECTION_FILES_ALLOWED: &str = "roost_connection_files_allowed";
 const HUB_CERTIFICATE: &str = "roost_hub_certificate_not_after_seconds";
 const READY: &str = "roost_node_ready";
 
@@ -31,6 +34,17 @@ pub(super) fn describe() {
         Unit::Count,
         "open files and sockets of the process"
     );
+    describe_gauge!(MAX_FILES, Unit::Count, "the process's limit of open files");
+    describe_gauge!(
+        CONNECTION_FILES,
+        Unit::Count,
+        "open files of clients' connections"
+    );
+    describe_gauge!(
+        CONNECTION_FILES_ALLOWED,
+        Unit::Count,
+        "open files that clients' connections may have"
+    );
     describe_gauge!(
         READY,
         "1 while the node serves, 0 while it should get no traffic"
@@ -54,13 +68,24 @@ pub(super) fn hub_certificate(hub: &str, not_after: Option<Timestamp>) {
     gauge!(HUB_CERTIFICATE, "hub" => hub.to_owned()).set(seconds as f64);
 }
 
+/// Notes the process's limit of open files, and the part of it that clients' connections may have.
+pub(super) fn file_limits(process: usize, connections: usize) {
+    gauge!(MAX_FILES).set(process as f64);
+    gauge!(CONNECTION_FILES_ALLOWED).set(connections as f64);
+}
+
+/// Notes the open files of clients' connections.
+pub(super) fn connection_files(used: usize) {
+    gauge!(CONNECTION_FILES).set(used as f64);
+}
+
 /// Looks at the process; called when the metrics are asked for.
-pub(super) fn observe_process() {
+pub(super) fn observe_process(open_files: Option<usize>) {
     if let Some(bytes) = resident_bytes() {
         gauge!(RESIDENT).set(bytes as f64);
     }
-    if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
-        gauge!(OPEN_FILES).set(files.count() as f64);
+    if let Some(files) = open_files {
+        gauge!(OPEN_FILES).set(files as f64);
     }
 }
 

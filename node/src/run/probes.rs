@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use roost_cluster::Cluster;
-use roost_http::{HttpConfig, Probes, serve_probes};
+use roost_http::{HttpConfig, Probes, serve_probes_within};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::deleted_hubs::HubLabels;
-use super::metrics;
+use super::{files, metrics};
 
 /// How often readiness is looked at for the log, and the histograms are compacted.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -74,7 +74,7 @@ impl State {
     }
 
     fn render(&self) -> String {
-        metrics::observe_process();
+        metrics::observe_process(files::count_open());
         let text = self.shared.recorder.render();
         match self.shared.hub_labels.get() {
             Some(labels) => labels.borrow().without_deleted(&text),
@@ -108,6 +108,7 @@ impl State {
 pub(super) fn serve(
     config: &HttpConfig,
     state: &State,
+    max_connections: usize,
     shutdown: &CancellationToken,
 ) -> anyhow::Result<()> {
     let Some(address) = config.probes else {
@@ -119,6 +120,6 @@ pub(super) fn serve(
         not_ready: Arc::new(move || readiness.not_ready()),
     };
     // Detached: it ends with the process, and its end ends nothing.
-    serve_probes(address, probes, shutdown.child_token())?;
+    serve_probes_within(address, probes, max_connections, shutdown.child_token())?;
     Ok(())
 }

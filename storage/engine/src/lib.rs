@@ -28,7 +28,7 @@ pub use error::EngineError;
 pub use failure::Failed;
 pub use log::{Completion, GroupId, GroupLog, LogDrive, LogStore, Step as LogStep};
 pub use metrics::describe;
-pub use options::{LogOptions, StateOptions};
+pub use options::{LogOptions, StateOptions, max_open_files};
 pub use seeded::SeededBug;
 pub use state::{BulkWriter, Cursor, Row, Scan, StateStore, View};
 pub use table::{Shard, TableId, TableSpec};

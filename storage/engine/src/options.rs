@@ -5,6 +5,7 @@ use std::time::Duration;
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Env, Options, WriteBufferManager,
 };
+use rustix::process::{Resource, getrlimit};
 
 use crate::table::TableSpec;
 
@@ -169,6 +170,17 @@ impl StateOptions {
     }
 }
 
+/// The files that the two databases keep open in a process with this limit of open files. Scans and compactions open
+/// a few more while they run.
+pub fn max_open_files(process_limit: Option<u64>) -> usize {
+    usize::from(open_files_per_database(process_limit)) * DATABASES as usize
+}
+
+/// A database with more files closes and reopens them. RocksDB takes no bound below 20.
+fn open_files_per_database(process_limit: Option<u64>) -> u16 {
+    (process_limit.unwrap_or(u64::MAX) / 32).clamp(20, 512) as u16
+}
+
 fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     let mut options = Options::default();
     if disposable {
@@ -185,7 +197,10 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     let mut threads = Env::new()?;
     threads.set_background_threads(DATABASES);
     threads.set_high_priority_background_threads(DATABASES);
-    options.set_max_open_files(512);
+    let open_files = open_files_per_database(getrlimit(Resource::Nofile).current);
+    options.set_max_open_files(open_files.into());
+    // Each shard of the table cache rounds its share up, so RocksDB's 64 shards would exceed a small limit.
+    options.set_table_cache_num_shard_bits((open_files / 8).ilog2() as i32);
     options.set_bytes_per_sync(SYNC_STEP_BYTES);
     options.set_keep_log_file_num(4);
     options.set_max_log_file_size(4 << 20);

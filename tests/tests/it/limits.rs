@@ -10,6 +10,7 @@ mod identities;
 mod indexes;
 mod keys;
 mod methods;
+mod open_files;
 mod queries;
 mod queues;
 mod registry;

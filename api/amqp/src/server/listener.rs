@@ -2,49 +2,44 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use roost_edge::{listen, tunnel};
-use tokio::net::{TcpListener, UnixListener};
+use roost_edge::{Acceptor, Listener, listen, tunnel};
 
 use super::ServeError;
 use crate::AmqpConfig;
 
 /// Connections that the kernel completes before they are taken.
 const BACKLOG: u32 = 4096;
-/// After an error that more haste would repeat, such as too many open files.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// Sockets that are bound but not served yet.
 #[derive(Debug)]
 pub(super) struct Listeners {
-    pub(super) tls: Vec<TcpListener>,
-    pub(super) tunnel: Option<UnixListener>,
+    pub(super) tls: Vec<Acceptor>,
+    /// Those of `tls`.
+    pub(super) addresses: Vec<SocketAddr>,
+    pub(super) tunnel: Option<Acceptor>,
 }
 
 impl Listeners {
     pub(super) fn bind(config: &AmqpConfig) -> Result<Self, ServeError> {
         let bind = |&address: &SocketAddr| {
-            let bound = listen(address, &config.listen, BACKLOG).and_then(TcpListener::from_std);
+            let bound = listen(address, &config.listen, BACKLOG)
+                .and_then(|socket| Ok((socket.local_addr()?, Listener::new(socket).register()?)));
             bound.map_err(|source| ServeError::Bind { address, source })
         };
-        let tls = config.listen.iter().map(bind).collect::<Result<_, _>>()?;
+        let (addresses, tls) = config.listen.iter().map(bind).collect::<Result<_, _>>()?;
         let tunnel = match &config.tunnel_socket {
             Some(path) => {
-                let listener = tunnel::bind(path)?;
-                listener.set_nonblocking(true).map_err(ServeError::Socket)?;
-                Some(UnixListener::from_std(listener).map_err(ServeError::Socket)?)
+                let listener = Listener::new(tunnel::bind(path)?);
+                Some(listener.register().map_err(ServeError::Socket)?)
             }
             None => None,
         };
-        Ok(Self { tls, tunnel })
-    }
-
-    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        self.tls
-            .iter()
-            .filter_map(|listener| listener.local_addr().ok())
-            .collect()
+        Ok(Self {
+            tls,
+            addresses,
+            tunnel,
+        })
     }
 }
 
@@ -60,17 +55,6 @@ pub(super) fn hint(error: &io::Error) -> &'static str {
     }
 }
 
-/// A connection could not be taken.
-pub(super) async fn pause_after(error: &io::Error) {
-    match error.kind() {
-        ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset | ErrorKind::Interrupted => {}
-        _ => {
-            tracing::warn!(%error, "an amqp connection could not be taken");
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,10 +66,10 @@ mod tests {
             ..AmqpConfig::default()
         };
         let first = Listeners::bind(&config(vec!["127.0.0.1:0".parse().unwrap()])).unwrap();
-        let error = Listeners::bind(&config(first.addresses()))
+        let error = Listeners::bind(&config(first.addresses.clone()))
             .unwrap_err()
             .to_string();
-        assert!(error.contains(&first.addresses()[0].to_string()), "{error}");
+        assert!(error.contains(&first.addresses[0].to_string()), "{error}");
         assert!(error.contains("choose another port"), "{error}");
     }
 }

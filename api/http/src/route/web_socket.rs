@@ -33,5 +33,13 @@ async fn tunnelled(mut call: Call) -> Answer {
     let tunnels = &call.state().tunnels;
     let longest = call.edge().largest_payload();
     let shutdown = call.shutdown().clone();
-    tunnel::open(&call.request, payload, tunnels, longest, shutdown).await
+    tunnel::open(
+        &call.request,
+        payload,
+        tunnels,
+        call.edge().files(),
+        longest,
+        shutdown,
+    )
+    .await
 }

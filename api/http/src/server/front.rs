@@ -20,12 +20,13 @@ use actix_web::middleware::from_fn;
 use actix_web::rt::net::TcpStream;
 use actix_web::web::ServiceConfig;
 use actix_web::{App, HttpResponse};
+use roost_edge::FileBudget;
 use rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
 use crate::observe::observe;
 use crate::transport::TlsConnection;
-use crate::transport::connection::{self, Ended};
+use crate::transport::connection::{self, Accepted, Ended};
 use crate::{HttpConfig, certificate};
 
 /// How long a client may take to close its side after an answer that ends the connection.
@@ -39,6 +40,7 @@ type Routes = BoxServiceFactory<(), Request, ServiceResponse<Body>, HttpResponse
 pub(super) struct Front<R> {
     pub(super) config: HttpConfig,
     pub(super) routes: R,
+    pub(super) files: FileBudget,
     pub(super) shutdown: CancellationToken,
 }
 
@@ -49,7 +51,7 @@ where
     /// HTTP in the open.
     pub(super) fn plain(
         &self,
-    ) -> impl ServiceFactory<TcpStream, Config = (), Response = (), InitError = ()> + use<R> {
+    ) -> impl ServiceFactory<Accepted, Config = (), Response = (), InitError = ()> + use<R> {
         self.watched(self.http().tcp().map_err(TlsError::Service))
     }
 
@@ -57,7 +59,7 @@ where
     pub(super) fn secure(
         &self,
         tls: &ServerConfig,
-    ) -> impl ServiceFactory<TcpStream, Config = (), Response = (), InitError = ()> + use<R> {
+    ) -> impl ServiceFactory<Accepted, Config = (), Response = (), InitError = ()> + use<R> {
         let mut tls = tls.clone();
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         let mut acceptor = Acceptor::new(tls);
@@ -109,14 +111,15 @@ where
     fn watched<S>(
         &self,
         service: S,
-    ) -> impl ServiceFactory<TcpStream, Config = (), Response = (), InitError = ()> + use<R, S>
+    ) -> impl ServiceFactory<Accepted, Config = (), Response = (), InitError = ()> + use<R, S>
     where
         S: ServiceFactory<TcpStream, Config = (), Response = (), Error = Ended, InitError = ()>,
     {
         let patience = self.config.request_timeout;
-        apply_fn_factory(service, move |socket: TcpStream, service: &S::Service| {
+        apply_fn_factory(service, move |accepted: Accepted, service: &S::Service| {
+            let Accepted { socket, is_spare } = accepted;
             let peer = socket.peer_addr();
-            connection::watch(peer, patience, service.call(socket))
+            connection::watch(peer, is_spare, patience, service.call(socket))
         })
     }
 }

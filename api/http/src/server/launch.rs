@@ -2,20 +2,19 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::mpsc::sync_channel;
 use std::thread;
 
 use actix_tls::accept::max_concurrent_tls_connect;
-use actix_web::dev::Server;
 use actix_web::web::ServiceConfig;
-use roost_edge::{listen, none_is_zero};
+use roost_edge::{FileBudget, Listener, listen, none_is_zero};
 use rustls::ServerConfig;
-use tokio::sync::oneshot;
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::StartError;
 use super::front::Front;
+use super::{StartError, worker_thread};
 use crate::HttpConfig;
 
 /// Connections that the kernel completes before a worker takes them.
@@ -23,12 +22,13 @@ const BACKLOG: u32 = 1024;
 
 /// The parameters of a listener besides its routes.
 pub(crate) struct Launch {
-    /// Of the thread.
+    /// Of the threads.
     pub(crate) name: &'static str,
     pub(crate) listen: Vec<SocketAddr>,
     /// Plain when absent.
     pub(crate) tls: Option<Arc<ServerConfig>>,
     pub(crate) config: HttpConfig,
+    pub(crate) files: FileBudget,
     pub(crate) shutdown: CancellationToken,
 }
 
@@ -36,7 +36,8 @@ pub(crate) struct Launch {
 #[derive(Debug)]
 pub struct ServerHandle {
     addresses: Vec<SocketAddr>,
-    finished: oneshot::Receiver<io::Result<()>>,
+    /// The outcome of each worker thread.
+    finished: mpsc::Receiver<io::Result<()>>,
 }
 
 impl ServerHandle {
@@ -47,83 +48,59 @@ impl ServerHandle {
 
     /// Ready when the listener has ended: after the shutdown that [`super::serve`] was given, or
     /// with the error that ended it.
-    pub async fn finished(self) -> io::Result<()> {
-        match self.finished.await {
-            Ok(result) => result,
-            Err(_) => Err(io::Error::other("the thread of the listener panicked")),
+    pub async fn finished(mut self) -> io::Result<()> {
+        while let Some(outcome) = self.finished.recv().await {
+            outcome?;
         }
+        Ok(())
     }
 }
 
-/// Starts a listener with the routes that `routes` adds, and waits until it is bound.
+/// Starts a listener with the routes that `routes` adds. It is bound when this returns.
 pub(crate) fn launch<R>(settings: Launch, routes: R) -> Result<ServerHandle, StartError>
 where
     R: Fn(&mut ServiceConfig) + Clone + Send + 'static,
 {
-    let (bound, is_bound) = sync_channel(1);
-    let (finish, finished) = oneshot::channel();
-    let thread = thread::Builder::new().name(settings.name.to_owned());
-    let body = move || {
-        let result = actix_web::rt::System::new().block_on(async move {
-            let (server, addresses) = match build(settings, routes) {
-                Ok(built) => built,
-                Err(error) => {
-                    // The caller waits for just this message.
-                    let _ = bound.send(Err(error));
-                    return Ok(());
-                }
-            };
-            let _ = bound.send(Ok(addresses));
-            server.await
-        });
-        // Nobody may care how it ended.
-        let _ = finish.send(result);
+    check(&settings)?;
+    let (addresses, listeners) = bind(&settings.listen)?;
+    max_concurrent_tls_connect(settings.config.max_handshakes);
+    let front = Front {
+        config: settings.config,
+        routes,
+        files: settings.files,
+        shutdown: settings.shutdown,
     };
-    thread.spawn(body).map_err(StartError::Thread)?;
-    let ended = || StartError::Thread(io::Error::other("it ended at once"));
-    let addresses = is_bound.recv().map_err(|_| ended())??;
+    let (finish, finished) = mpsc::channel(front.config.workers);
+    for number in 0..front.config.workers {
+        let (front, tls) = (front.clone(), settings.tls.clone());
+        let (listeners, finish) = (listeners.clone(), finish.clone());
+        let body = move || {
+            let run = || worker_thread::run(&front, tls.as_deref(), listeners);
+            let outcome = catch_unwind(AssertUnwindSafe(run));
+            let panicked = |_| Err(io::Error::other("a thread of the listener panicked"));
+            // There is room for every worker's outcome, and nobody may wait for it.
+            let _ = finish.try_send(outcome.unwrap_or_else(panicked));
+        };
+        let thread = thread::Builder::new().name(format!("{}:worker:{number}", settings.name));
+        thread.spawn(body).map_err(StartError::Thread)?;
+    }
     Ok(ServerHandle {
         addresses,
         finished,
     })
 }
 
-fn build<R>(settings: Launch, routes: R) -> Result<(Server, Vec<SocketAddr>), StartError>
-where
-    R: Fn(&mut ServiceConfig) + Clone + Send + 'static,
-{
-    check(&settings)?;
-    let Launch {
-        config, shutdown, ..
-    } = settings;
-    max_concurrent_tls_connect(config.max_handshakes);
-    let mut server = Server::build()
-        .workers(config.workers)
-        .max_concurrent_connections(config.max_connections)
-        .shutdown_timeout(config.drain.as_secs())
-        .shutdown_signal(shutdown.clone().cancelled_owned());
-    let front = Front {
-        config,
-        routes,
-        shutdown,
+fn bind(all: &[SocketAddr]) -> Result<(Vec<SocketAddr>, Vec<Listener>), StartError> {
+    let bind = |&address: &SocketAddr| {
+        listen(address, all, BACKLOG)
+            .and_then(|socket| Ok((socket.local_addr()?, Listener::new(socket))))
+            .map_err(|source| StartError::Bind {
+                address,
+                advice: advice(&source, address),
+                source,
+            })
     };
-    let mut addresses = Vec::new();
-    for &address in &settings.listen {
-        let front = front.clone();
-        let listening = listen(address, &settings.listen, BACKLOG).and_then(|listener| {
-            addresses.push(listener.local_addr()?);
-            match settings.tls.clone() {
-                Some(tls) => server.listen("https", listener, move || front.secure(&tls)),
-                None => server.listen("http", listener, move || front.plain()),
-            }
-        });
-        server = listening.map_err(|source| StartError::Bind {
-            address,
-            advice: advice(&source, address),
-            source,
-        })?;
-    }
-    Ok((server.run(), addresses))
+    all.iter().map(bind).collect()
 }
 
 fn check(settings: &Launch) -> Result<(), StartError> {

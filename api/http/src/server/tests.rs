@@ -3,6 +3,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use actix_web::web;
+use roost_edge::FileBudget;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
 use tokio_util::sync::CancellationToken;
@@ -102,6 +103,7 @@ async fn an_address_in_use_is_reported_with_what_to_do() {
         listen: vec![listener.address],
         tls: None,
         config: HttpConfig::default(),
+        files: FileBudget::default(),
         shutdown: CancellationToken::new(),
     };
     let error = launch(settings, hub).unwrap_err();
@@ -118,6 +120,7 @@ fn no_address_is_an_error() {
         listen: Vec::new(),
         tls: None,
         config: HttpConfig::default(),
+        files: FileBudget::default(),
         shutdown: CancellationToken::new(),
     };
     assert!(matches!(launch(settings, hub), Err(StartError::NoAddress)));
@@ -153,6 +156,7 @@ fn the_listener_speaks_tls_to_clients_without_alpn() {
         listen: vec![SocketAddr::from(([127, 0, 0, 1], 0))],
         tls: Some(server),
         config: HttpConfig::default(),
+        files: FileBudget::default(),
         shutdown: shutdown.clone(),
     };
     let handle = launch(settings, hub).unwrap();

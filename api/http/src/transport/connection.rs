@@ -25,9 +25,17 @@ tokio::task_local! {
     static CONNECTION: Rc<Connection>;
 }
 
+/// A new connection.
+pub(crate) struct Accepted {
+    pub(crate) socket: TcpStream,
+    /// Whether it has one of the files that a full node keeps for operators and back ends.
+    pub(crate) is_spare: bool,
+}
+
 /// The state of a connection before its first request is answered.
 #[derive(Default)]
 struct Connection {
+    is_spare: bool,
     requested: Cell<bool>,
     arrival: Cell<Option<Arrival>>,
 }
@@ -36,6 +44,11 @@ struct Connection {
 pub(crate) fn requested() {
     // Tests call services without a connection.
     let _ = CONNECTION.try_with(|connection| connection.requested.set(true));
+}
+
+/// [`Accepted::is_spare`] of this connection. It serves one request then, and none of a device.
+pub(crate) fn is_spare() -> bool {
+    CONNECTION.try_with(|connection| connection.is_spare) == Ok(true)
 }
 
 /// The client's address, also behind a load balancer.
@@ -64,10 +77,15 @@ pub(crate) async fn arrive(
 /// Serves a connection to its end.
 pub(crate) async fn watch(
     peer: io::Result<SocketAddr>,
+    is_spare: bool,
     patience: Duration,
     serving: impl Future<Output = Result<(), Ended>>,
 ) -> Result<(), Ended> {
-    let (began, connection) = (Instant::now(), Rc::<Connection>::default());
+    let connection = Connection {
+        is_spare,
+        ..Connection::default()
+    };
+    let (began, connection) = (Instant::now(), Rc::new(connection));
     let ended = CONNECTION.scope(Rc::clone(&connection), serving).await;
     let is_late = !connection.requested.get() && began.elapsed() + CLOCK_STEP >= patience;
     let arrival = connection.arrival.get();

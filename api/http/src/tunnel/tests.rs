@@ -2,6 +2,7 @@ use std::path::Path;
 
 use actix_web::{HttpRequest, web};
 use proptest::prelude::*;
+use roost_edge::FileBudget;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -24,7 +25,17 @@ fn listen(socket: &Path) -> Listener {
         service.default_service(web::to(
             move |request: HttpRequest, payload: web::Payload| {
                 let (tunnels, shutdown) = (tunnels.clone(), shutdown.clone());
-                async move { open(&request, payload, &tunnels, 0, shutdown).await }
+                async move {
+                    open(
+                        &request,
+                        payload,
+                        &tunnels,
+                        &FileBudget::default(),
+                        0,
+                        shutdown,
+                    )
+                    .await
+                }
             },
         ));
     })

@@ -1,10 +1,9 @@
 //! Binds the sockets of the MQTT server.
 
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, TcpListener};
-use std::os::unix::net::UnixListener;
+use std::net::SocketAddr;
 
-use roost_edge::{listen, tunnel};
+use roost_edge::{Listener, listen, tunnel};
 
 use super::ServeError;
 use crate::MqttConfig;
@@ -13,32 +12,28 @@ use crate::MqttConfig;
 const BACKLOG: u32 = 4096;
 
 /// Sockets that are bound but not served yet.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Listeners {
-    pub tls: Vec<TcpListener>,
-    pub tunnel: Option<UnixListener>,
+    pub tls: Vec<Listener>,
+    /// Those of `tls`.
+    pub addresses: Vec<SocketAddr>,
+    pub tunnel: Option<Listener>,
 }
 
 impl Listeners {
     pub(super) fn bind(config: &MqttConfig) -> Result<Self, ServeError> {
         let bind = |&address: &SocketAddr| {
             listen(address, &config.listen, BACKLOG)
+                .and_then(|socket| Ok((socket.local_addr()?, Listener::new(socket))))
                 .map_err(|source| ServeError::Bind { address, source })
         };
-        let tls = config.listen.iter().map(bind).collect::<Result<_, _>>()?;
-        let tunnel = config
-            .tunnel_socket
-            .as_deref()
-            .map(tunnel::bind)
-            .transpose()?;
-        Ok(Self { tls, tunnel })
-    }
-
-    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        self.tls
-            .iter()
-            .filter_map(|listener| listener.local_addr().ok())
-            .collect()
+        let (addresses, tls) = config.listen.iter().map(bind).collect::<Result<_, _>>()?;
+        let tunnel = config.tunnel_socket.as_deref().map(tunnel::bind);
+        Ok(Self {
+            tls,
+            addresses,
+            tunnel: tunnel.transpose()?.map(Listener::new),
+        })
     }
 }
 
@@ -68,10 +63,10 @@ mod tests {
     #[test]
     fn a_taken_address_is_named_with_what_to_do() {
         let first = Listeners::bind(&config(vec!["127.0.0.1:0".parse().unwrap()])).unwrap();
-        let error = Listeners::bind(&config(first.addresses()))
+        let error = Listeners::bind(&config(first.addresses.clone()))
             .unwrap_err()
             .to_string();
-        assert!(error.contains(&first.addresses()[0].to_string()), "{error}");
+        assert!(error.contains(&first.addresses[0].to_string()), "{error}");
         assert!(error.contains("choose another port"), "{error}");
     }
 }

@@ -1,0 +1,119 @@
+//! Accepting connections, for all protocols.
+//!
+//! The frameworks' own accept threads take sockets as fast as they come, and a burst would use up the process's files
+//! before any worker could close one. Here each socket is admitted or closed before the next one is accepted.
+
+use std::io::{self, ErrorKind};
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use socket2::{SockRef, Socket};
+use tokio::io::Interest;
+use tokio::net::UnixStream;
+use tokio::sync::Mutex;
+
+/// The wait after an error that would repeat at once, such as a system without free files.
+const ERROR_BACKOFF: Duration = Duration::from_millis(500);
+
+/// A listening socket that worker threads share. It closes with its last clone and [`Acceptor`].
+#[derive(Debug, Clone)]
+pub struct Listener {
+    socket: Arc<Socket>,
+    /// Held while waiting for a connection. The lock is fair, so workers get connections in turn.
+    turn: Arc<Mutex<()>>,
+}
+
+/// A [`Listener`] on one worker's runtime.
+#[derive(Debug)]
+pub struct Acceptor {
+    /// Only polled, never read, so this type can stand in for a listener of either family.
+    socket: UnixStream,
+    turn: Arc<Mutex<()>>,
+}
+
+// === impl Listener ===
+
+impl Listener {
+    /// Takes over a TCP or Unix socket that listens.
+    pub fn new(socket: impl Into<OwnedFd>) -> Listener {
+        Listener {
+            socket: Arc::new(Socket::from(socket.into())),
+            turn: Arc::default(),
+        }
+    }
+
+    /// Registers the socket with the caller's runtime.
+    ///
+    /// # Errors
+    /// The system's.
+    pub fn register(self) -> io::Result<Acceptor> {
+        self.socket.set_nonblocking(true)?;
+        Ok(Acceptor {
+            socket: UnixStream::from_std(OwnedFd::from(self.socket.try_clone()?).into())?,
+            turn: self.turn,
+        })
+    }
+}
+
+// === impl Acceptor ===
+
+impl Acceptor {
+    /// The next connection for which `admit` gives a permit, as a non-blocking socket. Others are closed at once.
+    /// Errors are logged and retried. Cancel-safe.
+    pub async fn accept<P>(&self, admit: impl Fn() -> Option<P>) -> (OwnedFd, P) {
+        let _turn = self.turn.lock().await;
+        loop {
+            // A flood of connections must not starve the worker's established ones.
+            tokio::task::coop::consume_budget().await;
+            let accept = || {
+                let (socket, _) = SockRef::from(&self.socket).accept()?;
+                socket.set_nonblocking(true).map(|()| socket)
+            };
+            match self.socket.async_io(Interest::READABLE, accept).await {
+                Ok(socket) => {
+                    if let Some(permit) = admit() {
+                        return (socket.into(), permit);
+                    }
+                }
+                Err(error) if concerns_one_connection(&error) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept connections");
+                    tokio::time::sleep(ERROR_BACKOFF).await;
+                }
+            }
+        }
+    }
+}
+
+fn concerns_one_connection(error: &io::Error) -> bool {
+    use ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
+    matches!(
+        error.kind(),
+        ConnectionAborted | ConnectionReset | Interrupted
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::io::Read as _;
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_without_a_permit_is_closed_and_the_next_one_accepted() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let acceptor = Listener::new(listener).register().unwrap();
+        let [mut first, second] = [(); 2].map(|()| TcpStream::connect(address).unwrap());
+        let has_room = Cell::new(false);
+        let (socket, ()) = acceptor
+            .accept(|| has_room.replace(true).then_some(()))
+            .await;
+        assert_eq!(first.read(&mut [0]).unwrap(), 0);
+        let peer = TcpStream::from(socket).peer_addr().unwrap();
+        assert_eq!(peer, second.local_addr().unwrap());
+    }
+}

@@ -1,0 +1,146 @@
+//! The open files that clients' connections may take, over all listeners of a node.
+//!
+//! A process that runs out of files cannot write its databases or reach other nodes, so connections get only a part of
+//! them. Every accepted socket holds a permit from `accept` to `close`, whether or not it ever finishes a handshake.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+
+use crate::metrics;
+
+/// A count of open files with a limit that may change. Clones share it. The default has no limit.
+#[derive(Debug, Clone)]
+pub struct FileBudget {
+    regular: Arc<Pool>,
+    /// For operators and back ends, while the regular files are all in use.
+    spare: Arc<Pool>,
+    rejected: Arc<AtomicU64>,
+}
+
+/// The right to keep one file open, until it is dropped.
+#[derive(Debug)]
+pub struct FilePermit {
+    pool: Arc<Pool>,
+}
+
+#[derive(Debug)]
+struct Pool {
+    limit: AtomicUsize,
+    used: AtomicUsize,
+    is_spare: bool,
+}
+
+// === impl FileBudget ===
+
+impl Default for FileBudget {
+    fn default() -> Self {
+        FileBudget::new(usize::MAX, 0)
+    }
+}
+
+impl FileBudget {
+    /// A budget of `limit` files, and `spare` more for [`FileBudget::acquire_or_spare`].
+    pub fn new(limit: usize, spare: usize) -> Self {
+        metrics::no_connection_rejected_yet();
+        FileBudget {
+            regular: Pool::new(limit, false),
+            spare: Pool::new(spare, true),
+            rejected: Arc::default(),
+        }
+    }
+
+    /// Changes the limit. Connections above a lower one stay open.
+    pub fn set_limit(&self, limit: usize) {
+        self.regular.limit.store(limit, Relaxed);
+    }
+
+    /// The files in use, spare ones included.
+    pub fn used(&self) -> usize {
+        self.regular.used.load(Relaxed) + self.spare.used.load(Relaxed)
+    }
+
+    /// A permit; none, and a rejection counted for `listener`, when all files are in use.
+    pub fn acquire(&self, listener: &'static str) -> Option<FilePermit> {
+        let permit = self.regular.acquire();
+        if permit.is_none() {
+            self.count_rejection(listener);
+        }
+        permit
+    }
+
+    /// As [`FileBudget::acquire`], for a connection that may turn out to be an operator's.
+    pub fn acquire_or_spare(&self, listener: &'static str) -> Option<FilePermit> {
+        let permit = self.regular.acquire().or_else(|| self.spare.acquire());
+        if permit.is_none() {
+            self.count_rejection(listener);
+        }
+        permit
+    }
+
+    /// Counts a client that is turned away for lack of files.
+    pub fn count_rejection(&self, listener: &'static str) {
+        self.rejected.fetch_add(1, Relaxed);
+        metrics::connection_rejected(listener);
+    }
+
+    /// The number of rejections since the last call.
+    pub fn take_rejections(&self) -> u64 {
+        self.rejected.swap(0, Relaxed)
+    }
+}
+
+// === impl FilePermit ===
+
+impl FilePermit {
+    /// Whether it is one of the few spare files, which devices must not keep.
+    pub fn is_spare(&self) -> bool {
+        self.pool.is_spare
+    }
+}
+
+impl Drop for FilePermit {
+    fn drop(&mut self) {
+        self.pool.used.fetch_sub(1, Relaxed);
+    }
+}
+
+// === impl Pool ===
+
+impl Pool {
+    fn new(limit: usize, is_spare: bool) -> Arc<Pool> {
+        Arc::new(Pool {
+            limit: AtomicUsize::new(limit),
+            used: AtomicUsize::new(0),
+            is_spare,
+        })
+    }
+
+    fn acquire(self: &Arc<Self>) -> Option<FilePermit> {
+        let before = self.used.fetch_add(1, Relaxed);
+        let permit = FilePermit {
+            pool: Arc::clone(self),
+        };
+        (before < self.limit.load(Relaxed)).then_some(permit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spare_files_are_given_only_to_those_who_ask_and_only_when_no_others_are_left() {
+        let budget = FileBudget::new(1, 1);
+        let regular = budget.acquire_or_spare("https").unwrap();
+        assert!(!regular.is_spare() && budget.acquire("mqtt").is_none());
+        let spare = budget.acquire_or_spare("https").unwrap();
+        assert!(spare.is_spare() && budget.acquire_or_spare("https").is_none());
+        assert_eq!((budget.used(), budget.take_rejections()), (2, 2));
+        drop(regular);
+        assert!(budget.acquire("mqtt").is_some());
+        budget.set_limit(0);
+        assert!(budget.acquire("mqtt").is_none());
+        assert_eq!((budget.used(), budget.take_rejections()), (1, 1));
+    }
+}

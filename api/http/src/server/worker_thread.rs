@@ -1,0 +1,104 @@
+//! A thread that accepts HTTP connections and serves them to their end.
+
+use std::future::poll_fn;
+use std::io;
+use std::sync::Arc;
+
+use actix_service::{Service, ServiceFactory};
+use actix_web::rt::net::TcpStream;
+use actix_web::rt::{System, spawn};
+use actix_web::web::ServiceConfig;
+use futures::future::join_all;
+use roost_edge::{Acceptor, FileBudget, Listener};
+use rustls::ServerConfig;
+use tokio::sync::Semaphore;
+use tokio_util::task::TaskTracker;
+
+use super::front::Front;
+use crate::transport::connection::Accepted;
+
+/// Threads of one worker that parse and write large documents.
+const MAX_BLOCKING_THREADS: usize = 256;
+
+/// The connections of one thread.
+struct Connections<S> {
+    service: S,
+    files: FileBudget,
+    slots: Arc<Semaphore>,
+    tasks: TaskTracker,
+}
+
+/// Serves on the calling thread until shutdown, and until its connections have ended or their time is up.
+pub(super) fn run<R>(
+    front: &Front<R>,
+    tls: Option<&ServerConfig>,
+    listeners: Vec<Listener>,
+) -> io::Result<()>
+where
+    R: Fn(&mut ServiceConfig) + Clone + 'static,
+{
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .max_blocking_threads(MAX_BLOCKING_THREADS)
+        .build()?;
+    System::with_tokio_rt(|| runtime).block_on(async {
+        match tls {
+            Some(tls) => serve(front, front.secure(tls), listeners).await,
+            None => serve(front, front.plain(), listeners).await,
+        }
+    })
+}
+
+async fn serve<R, F>(front: &Front<R>, factory: F, listeners: Vec<Listener>) -> io::Result<()>
+where
+    F: ServiceFactory<Accepted, Config = (), InitError = ()>,
+    <F::Service as Service<Accepted>>::Future: 'static,
+{
+    let service = factory.new_service(()).await;
+    let slots = front.config.max_connections.min(Semaphore::MAX_PERMITS);
+    let connections = Connections {
+        service: service.map_err(|()| io::Error::other("the routes cannot be set up"))?,
+        files: front.files.clone(),
+        slots: Arc::new(Semaphore::new(slots)),
+        tasks: TaskTracker::new(),
+    };
+    let mut loops = Vec::new();
+    for listener in listeners {
+        loops.push(connections.accept(listener.register()?));
+    }
+    front.shutdown.run_until_cancelled(join_all(loops)).await;
+    connections.tasks.close();
+    // Connections that are still open then are cut.
+    let _ = tokio::time::timeout(front.config.drain, connections.tasks.wait()).await;
+    Ok(())
+}
+
+impl<S: Service<Accepted, Future: 'static>> Connections<S> {
+    /// Accepts connections while the thread has room for them and for their handshakes.
+    async fn accept(&self, acceptor: Acceptor) {
+        loop {
+            // The slot is not kept while waiting: another listener may need the last one.
+            drop(self.slots.acquire().await);
+            // The service has no way to fail here.
+            let _ = poll_fn(|context| self.service.poll_ready(context)).await;
+            let (socket, file) = acceptor
+                .accept(|| self.files.acquire_or_spare("https"))
+                .await;
+            let slot = Arc::clone(&self.slots).acquire_owned().await;
+            let socket = match TcpStream::from_std(socket.into()) {
+                Ok(socket) => socket,
+                Err(error) => {
+                    tracing::debug!(%error, "connection closed before it was served");
+                    continue;
+                }
+            };
+            let is_spare = file.is_spare();
+            let served = self.service.call(Accepted { socket, is_spare });
+            spawn(self.tasks.track_future(async move {
+                // The service has logged why it ended.
+                let _ = served.await;
+                drop((slot, file));
+            }));
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! A lasting connection between node and keeper, so that a node without free files still renews its addresses.
+//!
+//! A frame is an order's number, a length and an encoded [order](super::order) or its answer. Orders are obeyed in the
+//! order in which they are sent; answers come as they are ready.
+
+use std::collections::HashMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+use tokio::net::unix::{ReadHalf, WriteHalf};
+use tokio::sync::{mpsc, oneshot};
+
+use super::order::MAX_BYTES;
+
+/// Orders or answers that wait to be written; senders wait when it is full.
+const QUEUE: usize = 64;
+
+/// An encoded order, and the way back for its encoded answer.
+pub(super) type Request = (Vec<u8>, oneshot::Sender<Vec<u8>>);
+
+/// The node's end. Clones share it; the connection closes with the last one.
+#[derive(Debug, Clone)]
+pub(super) struct Session(mpsc::Sender<Request>);
+
+/// The socket for sessions, beside the one for single orders.
+pub(super) fn socket_beside(socket: &Path) -> PathBuf {
+    socket.with_added_extension("2")
+}
+
+impl Session {
+    pub(super) fn start(mut stream: UnixStream) -> Self {
+        let (session, mut requests) = mpsc::channel::<Request>(QUEUE);
+        tokio::spawn(async move {
+            let (mut reader, mut writer) = stream.split();
+            let waiting = Mutex::new(HashMap::<u64, oneshot::Sender<Vec<u8>>>::new());
+            let write = async {
+                let mut number = 0;
+                while let Some((order, reply)) = requests.recv().await {
+                    // An order that has timed out in the queue is out of date.
+                    if !reply.is_closed() {
+                        number += 1;
+                        waiting.lock().insert(number, reply);
+                        write_frame(&mut writer, number, &order).await?;
+                    }
+                }
+                io::Result::Ok(())
+            };
+            let read = async {
+                while let Ok((number, answer)) = read_frame(&mut reader).await {
+                    if let Some(reply) = waiting.lock().remove(&number) {
+                        let _ = reply.send(answer);
+                    }
+                }
+            };
+            // Whoever waits for an answer learns of the end by not getting one.
+            tokio::select! {
+                _ = write => {}
+                () = read => {}
+            }
+        });
+        Session(session)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    /// The answer to an order; none if the session ends first.
+    pub(super) async fn ask(&self, order: Vec<u8>) -> Option<Vec<u8>> {
+        let (reply, answer) = oneshot::channel();
+        self.0.send((order, reply)).await.ok()?;
+        answer.await.ok()
+    }
+}
+
+/// The keeper's end: hands the orders of a connection to `obey` one after the other, until it closes.
+pub(super) async fn serve<F>(mut stream: UnixStream, obey: impl Fn(Request) -> F)
+where
+    F: Future<Output = ()>,
+{
+    let (mut reader, mut writer) = stream.split();
+    let (answered, mut answers) = mpsc::channel::<(u64, Vec<u8>)>(QUEUE);
+    let read = async {
+        while let Ok((number, order)) = read_frame(&mut reader).await {
+            let (reply, answer) = oneshot::channel();
+            obey((order, reply)).await;
+            let answered = answered.clone();
+            tokio::spawn(async move {
+                // An order that the keeper cannot read gets an empty answer.
+                let _ = answered
+                    .send((number, answer.await.unwrap_or_default()))
+                    .await;
+            });
+        }
+    };
+    let write = async {
+        while let Some((number, answer)) = answers.recv().await {
+            write_frame(&mut writer, number, &answer).await?;
+        }
+        io::Result::Ok(())
+    };
+    tokio::select! {
+        () = read => {}
+        _ = write => {}
+    }
+}
+
+async fn write_frame(writer: &mut WriteHalf<'_>, number: u64, bytes: &[u8]) -> io::Result<()> {
+    let length = bytes.len() as u64;
+    let frame = [&number.to_be_bytes(), &length.to_be_bytes(), bytes].concat();
+    writer.write_all(&frame).await
+}
+
+async fn read_frame(reader: &mut ReadHalf<'_>) -> io::Result<(u64, Vec<u8>)> {
+    let (number, length) = (reader.read_u64().await?, reader.read_u64().await?);
+    if length > MAX_BYTES {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    let mut bytes = vec![0; length as usize];
+    reader.read_exact(&mut bytes).await?;
+    Ok((number, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slow_order_holds_up_no_other_and_gets_its_own_answer() {
+        let (near, far) = UnixStream::pair().unwrap();
+        let (obeyed, mut orders) = mpsc::channel(QUEUE);
+        let keeper = tokio::spawn(serve(far, move |request| {
+            let obeyed = obeyed.clone();
+            async move { obeyed.send(request).await.unwrap() }
+        }));
+        let session = Session::start(near);
+        let ask = |order: &'static [u8]| {
+            let session = session.clone();
+            tokio::spawn(async move { session.ask(order.to_vec()).await })
+        };
+        let probe = ask(b"probe");
+        let (_, slow) = orders.recv().await.unwrap();
+        let hold = ask(b"hold");
+        let (order, quick) = orders.recv().await.unwrap();
+        quick.send(order).unwrap();
+        assert_eq!(hold.await.unwrap().unwrap(), b"hold");
+        slow.send(b"nobody".to_vec()).unwrap();
+        assert_eq!(probe.await.unwrap().unwrap(), b"nobody");
+
+        keeper.abort();
+        assert_eq!(ask(b"hold").await.unwrap(), None);
+    }
+}
