@@ -6,7 +6,8 @@
 #   scripts/test-install.sh BINARY [OLD_BINARY]      as root, on Debian
 #
 # The cluster is formed with OLD_BINARY, an earlier release, and upgraded to BINARY. Without one, both packages hold
-# BINARY. The first run fetches Debian into the cache.
+# BINARY. Release 0.1 had no package, and is set up by hand as its manual said.
+# The first run fetches Debian into the cache.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 scripts=$(dirname "$(realpath "$0")")
@@ -91,13 +92,31 @@ copy_package() { # machine, old or new
   cp "$work/$2"/roost_*.deb "$work/$1/root/"
 }
 
+is_unpackaged() { # old or new
+  [ "$1" = old ] && [[ $("$old_binary" --version) == 'roost 0.1.'* ]]
+}
+
+# "The first start" in the manual of release 0.1.
+install_by_hand() { # machine
+  cp "$old_binary" "$work/$1/root/roost"
+  cp "$scripts/test-install/roost-0.1.service" "$work/$1/etc/systemd/system/roost.service"
+  on "$1" 'install roost /usr/local/bin/roost
+    useradd --system --shell /usr/sbin/nologin roost
+    install -d /etc/roost
+    systemctl daemon-reload'
+}
+
 # "The first start", without the start. A node's id is the number of its machine.
 prepare_node() { # machine, old or new
   create_machine "$1"
-  copy_package "$1" "$2"
   cp "$work/$operator"/root/pki/{ca.pem,{"node-$1",server}{,-key}.pem,policies.toml} "$work/$1/root/"
-  on "$1" "apt install ./roost_*.deb
-    install -m 644 ca.pem node-$1.pem server.pem /etc/roost/
+  if is_unpackaged "$2"; then
+    install_by_hand "$1"
+  else
+    copy_package "$1" "$2"
+    on "$1" 'apt install ./roost_*.deb'
+  fi
+  on "$1" "install -m 644 ca.pem node-$1.pem server.pem /etc/roost/
     install -m 600 -o roost node-$1-key.pem server-key.pem policies.toml /etc/roost/
     roost config example > /etc/roost/node.toml
     sed -i 's/^node_id = 1/node_id = $1/; s/\"node-1/\"node-$1/' /etc/roost/node.toml"
@@ -114,8 +133,22 @@ node_pid() { # machine
 replace_package() { # machine, old or new
   local before
   before=$(node_pid "$1")
-  copy_package "$1" "$2"
-  prints 'systemctl restart roost' on "$1" 'apt install --yes --allow-downgrades ./roost_*.deb'
+  if is_unpackaged "$2"; then # "From release 0.1", going back
+    on "$1" 'mv /var/backups/roost-0.1/roost /usr/local/bin/
+      mv /var/backups/roost-0.1/roost.service /etc/systemd/system/
+      systemctl daemon-reload
+      systemctl reenable roost'
+  elif is_unpackaged old; then # "From release 0.1"
+    copy_package "$1" "$2"
+    prints 'roost.service hides' on "$1" 'apt install --yes --reinstall ./roost_*.deb'
+    on "$1" 'mkdir -p /var/backups/roost-0.1
+      mv /usr/local/bin/roost /etc/systemd/system/roost.service /var/backups/roost-0.1/
+      systemctl daemon-reload
+      systemctl reenable roost'
+  else
+    copy_package "$1" "$2"
+    prints 'systemctl restart roost' on "$1" 'apt install --yes --allow-downgrades ./roost_*.deb'
+  fi
   [ "$(node_pid "$1")" = "$before" ] || fail "the package has restarted node $1"
 }
 
@@ -124,7 +157,7 @@ restart_node() { # machine
   on "$1" 'systemctl restart roost'
   operate 'roost cluster status --wait --json' | jq -e 'all(.nodes[]; .reachable)' ||
     fail "\`roost cluster status --wait\` did not wait for node $1"
-  on "$1" "test /proc/$(node_pid "$1")/exe -ef /usr/bin/roost"
+  on "$1" "test /proc/$(node_pid "$1")/exe -ef \$(command -v roost)"
 }
 
 # The summary of `roost simulate` is in load.json.
@@ -181,6 +214,7 @@ upgrade_under_load() {
   for machine in 1 2 3; do
     replace_package "$machine" new
   done
+  ! is_unpackaged old || refuses 'runs the first release' operate 'roost cluster upgrade'
   restart_node 1
   await_ready 1
   cmp -s "$binary" "$old_binary" || refuses 'release' operate 'roost cluster upgrade --via 10.0.0.1'
@@ -189,6 +223,7 @@ upgrade_under_load() {
   replace_package 1 new
   for machine in 3 1 2; do
     restart_node "$machine"
+    on "$machine" "test /proc/$(node_pid "$machine")/exe -ef /usr/bin/roost"
   done
   prints 'the upgrade is finished' operate 'roost cluster upgrade'
   operate 'kill -INT $(cat load.pid)'

@@ -291,10 +291,10 @@ impl ServiceClient {
         if status.is_success() {
             return Ok(Answer { response, dial });
         }
-        let headers = response.headers().clone();
+        let (headers, url) = (response.headers().clone(), response.url().clone());
         let body = response.text().await.unwrap_or_default();
         let refusal = Refusal::new(status, &body).with_headers(&headers);
-        Err(ServiceError::Refused(refusal))
+        Err(ServiceError::Refused(refusal.with_path(url.path())))
     }
 
     /// Sends to the first host that takes a connection; tells which one it was.

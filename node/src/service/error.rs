@@ -19,6 +19,9 @@ use crate::owner_socket::NoSuchKey;
 /// A clock that is less slow than this does no harm.
 const SLOW: Duration = Duration::from_secs(300);
 
+/// The text with which nodes of every release refuse a path that they do not have.
+const NO_SUCH_PATH: &str = "there is nothing at this path";
+
 /// Why a command could not talk to the hub, or what the hub refused.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServiceError {
@@ -125,6 +128,25 @@ impl Refusal {
 
     fn is(&self, code: ErrorCode) -> bool {
         self.code.as_deref() == Some(code.name())
+    }
+
+    /// With the path that was asked for. A node that lacks one of the paths of administration is older than the command.
+    pub(super) fn with_path(mut self, path: &str) -> Self {
+        if self.status == StatusCode::NOT_FOUND
+            && self.text == NO_SUCH_PATH
+            && path.starts_with("/admin/")
+        {
+            let release = match path {
+                "/admin/cluster/upgrade" => "the first release (0.1)",
+                _ => "an earlier release",
+            };
+            self.text = format!(
+                "this node runs {release}, which does not have this command; install the new package and restart \
+                 the node. If that was done, /etc/systemd/system/roost.service may still start \
+                 /usr/local/bin/roost: see docs/operations/upgrades.md"
+            );
+        }
+        self
     }
 
     /// With the headers of the answer, which tell the hub's time.
