@@ -102,6 +102,7 @@ for argument; do
       need nodejs command -v node
       need npm command -v npm
       need procps type -P kill
+      need xz-utils command -v xz
       # With these packages Debian starts servers, which a developer's machine is spared.
       if [ -n "${CI:-}" ]; then
         need_servers

@@ -45,3 +45,9 @@ step "examples in the documentation"
 scripts/cargo.sh test --release --ignore-rust-version --workspace --doc
 step "integration tests"
 scripts/cargo.sh test --release --ignore-rust-version --workspace --no-fail-fast --test '*'
+# Elsewhere the step above has reported these tests as ignored.
+if [ -d "${ROOST_RELEASED:-../shared/released}" ] && [ "$(uname -m)" = x86_64 ]; then
+  step "upgrades from the released binaries"
+  [ -z "${ROOST_RELEASED:-}" ] || ROOST_RELEASED=$(realpath "$ROOST_RELEASED")
+  scripts/cargo.sh test --release --ignore-rust-version --workspace --test upgrade -- --ignored
+fi

@@ -1,7 +1,7 @@
 //! Routes under faults: leaders and endpoints are killed while devices send, and what has arrived at each endpoint is
 //! held against what was acknowledged.
 
-mod audit;
+pub(crate) mod audit;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;

@@ -6,10 +6,12 @@
 //! ```
 //!
 //! After each step everything is as before and all replicas are equal; in the end each promise is held against what
-//! everybody noted, as in [`mixed`](crate::mixed).
+//! everybody noted, as in [`mixed`](crate::mixed). If the earlier release has them, the cluster has two hubs with routes,
+//! and every acknowledged message must arrive at their endpoints.
 
 mod plan;
 mod report;
+mod routed;
 mod story;
 
 pub use plan::Plan;
@@ -23,7 +25,7 @@ use story::Story;
 /// A node or a command does not do what it should, or the cluster does not settle in time. A broken promise is not
 /// an error here but stands in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
-    let mut story = Story::start(plan).await?;
+    let mut story = Story::start(plan, 5 * story::NODES as u16).await?;
     story.upgrades(1).await?;
     story.cannot_finish(1).await?;
     story.needs_copies(2, 1).await?;
@@ -33,6 +35,23 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     for node in 1..=story::NODES {
         story.goes_back(node).await?;
     }
+    story.all_are_upgraded().await?;
+    story.finishes().await?;
+    story.cannot_go_back(3).await?;
+    story.end().await
+}
+
+/// The same with fewer partitions, and only one node that goes back: each kind of step once.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_short(plan: &Plan) -> anyhow::Result<Report> {
+    let mut story = Story::start(plan, 2 * story::NODES as u16).await?;
+    story.upgrades(1).await?;
+    story.cannot_finish(1).await?;
+    story.needs_copies(2, 1).await?;
+    story.needs_copies(1, 2).await?;
+    story.goes_back(1).await?;
     story.all_are_upgraded().await?;
     story.finishes().await?;
     story.cannot_go_back(3).await?;

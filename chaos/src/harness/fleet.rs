@@ -76,6 +76,8 @@ pub struct Fleet {
     trims_at_once: bool,
     /// Connection string of the policy `iothubowner`.
     owner: String,
+    /// Connection string of the cluster key, once there is one.
+    cluster_key: Option<String>,
     /// PEM text of the authority.
     authority: String,
     running: BTreeMap<u64, NodeProcess>,
@@ -133,6 +135,7 @@ impl Fleet {
             issuing,
             trims_at_once: false,
             owner,
+            cluster_key: None,
             authority,
             running: BTreeMap::new(),
             places: BTreeMap::new(),
@@ -277,7 +280,16 @@ impl Fleet {
     /// # Errors
     /// The connection string or the certificate cannot be read.
     pub fn service(&self, id: u64) -> anyhow::Result<ServiceClient> {
-        self.service_as(id, &self.owner)
+        let mut service = self.service_as(id, &self.owner)?;
+        if let Some(key) = &self.cluster_key {
+            service.operator = Some(Box::new(self.service_as(id, key)?));
+        }
+        Ok(service)
+    }
+
+    /// From now on operators use this connection string, and so do back ends for requests about the cluster.
+    pub(crate) fn use_cluster_key(&mut self, connection_string: &str) {
+        self.cluster_key = Some(connection_string.to_owned());
     }
 
     /// The bearer of a policy's connection string, of whatever hub, at node `id`.
@@ -304,7 +316,7 @@ impl Fleet {
     pub fn operator(&self, via: u64) -> Operator {
         Operator {
             binary: self.release.binary.clone(),
-            connection_string: self.owner.clone(),
+            connection_string: self.cluster_key.as_ref().unwrap_or(&self.owner).clone(),
             ca: self.plan.folder.join("ca.pem"),
             via: (self.address(via), 443).into(),
         }

@@ -1,11 +1,18 @@
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anyhow::bail;
+use anyhow::{Context, bail, ensure};
 
 use super::roost_binary;
 
 /// The environment variable that names the binary of an earlier release.
 const EARLIER: &str = "ROOST_OLD_BINARY";
+/// The environment variable that names the folder of released binaries, in place of [`RELEASED_BY_DEFAULT`].
+const RELEASED: &str = "ROOST_RELEASED";
+/// Beside the checkout.
+const RELEASED_BY_DEFAULT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/released");
 
 /// A release of the hub that nodes can run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +35,42 @@ impl Release {
         })
     }
 
+    /// The release of this commit. Its binary is `COMMIT/roost-x86_64.xz` in the folder that `ROOST_RELEASED` names, by
+    /// default `../shared/released`, and is unpacked into the project's cache. Blocks the thread.
+    ///
+    /// # Errors
+    /// It is not there, or cannot be unpacked.
+    pub fn released(commit: &str) -> anyhow::Result<Self> {
+        let folder = std::env::var_os(RELEASED).map_or(RELEASED_BY_DEFAULT.into(), PathBuf::from);
+        let archive = folder.join(commit).join("roost-x86_64.xz");
+        ensure!(
+            archive.is_file(),
+            "there is no {}: set {RELEASED} to the folder of released binaries",
+            archive.display()
+        );
+        let cache = std::env::var_os("ROOST_CACHE").map(PathBuf::from);
+        let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache/roost")));
+        let cache = cache.context("there is no home folder: set ROOST_CACHE")?;
+        let binary = cache.join("released").join(format!("roost-{commit}"));
+        if !binary.is_file() {
+            fs::create_dir_all(cache.join("released"))?;
+            unpack(&archive, &binary)
+                .with_context(|| format!("cannot unpack {}", archive.display()))?;
+        }
+        Ok(Self {
+            binary,
+            is_current: false,
+        })
+    }
+
+    /// Whether it is release 0.1, which has one hub and no routes.
+    pub(crate) async fn is_first(&self) -> anyhow::Result<bool> {
+        let version = tokio::process::Command::new(&self.binary)
+            .arg("--version")
+            .output();
+        Ok(version.await?.stdout.starts_with(b"roost 0.1."))
+    }
+
     /// The one that `ROOST_OLD_BINARY` names; none when it is not set.
     ///
     /// # Errors
@@ -44,4 +87,22 @@ impl Release {
             is_current: false,
         }))
     }
+}
+
+/// The binary gets its name only when it is whole.
+fn unpack(archive: &Path, binary: &Path) -> anyhow::Result<()> {
+    let packed = binary.with_extension(format!("{}.xz", std::process::id()));
+    std::io::copy(&mut File::open(archive)?, &mut File::create(&packed)?)?;
+    // xz writes the file: one that this process had open for writing might be busy when it is started.
+    let status = Command::new("xz")
+        .args(["--decompress", "--force"])
+        .arg(&packed)
+        .status();
+    ensure!(
+        status.context("cannot start xz")?.success(),
+        "xz has failed"
+    );
+    let unpacked = packed.with_extension("");
+    fs::set_permissions(&unpacked, fs::Permissions::from_mode(0o755))?;
+    Ok(fs::rename(unpacked, binary)?)
 }

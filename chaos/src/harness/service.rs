@@ -35,6 +35,8 @@ pub struct ServiceClient {
     hub: HubName,
     policy: String,
     key: SymmetricKey,
+    /// The bearer of the cluster key, who signs the requests about the cluster once there is such a key.
+    pub(super) operator: Option<Box<ServiceClient>>,
 }
 
 /// An answer other than 2xx.
@@ -93,6 +95,7 @@ impl ServiceClient {
             hub: parsed.host,
             policy,
             key: parsed.key,
+            operator: None,
         })
     }
 
@@ -103,7 +106,13 @@ impl ServiceClient {
 
     /// A request with a fresh token.
     pub fn authorized(&self, method: Method, path: &str) -> RequestBuilder {
-        let token = self.token(&[], from_now(TOKEN_LIFETIME));
+        let operator = self
+            .operator
+            .as_deref()
+            .filter(|_| path.starts_with("/admin/cluster"));
+        let token = operator
+            .unwrap_or(self)
+            .token(&[], from_now(TOKEN_LIFETIME));
         self.request(method, path).header("Authorization", token)
     }
 

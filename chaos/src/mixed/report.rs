@@ -129,6 +129,11 @@ impl Report {
         }
     }
 
+    /// Adds broken promises that were found elsewhere.
+    pub(crate) fn add_broken(&mut self, broken: impl IntoIterator<Item = String>) {
+        self.broken.extend(broken);
+    }
+
     /// Every broken promise in words; empty when all were kept.
     pub fn broken_promises(&self) -> &[String] {
         &self.broken

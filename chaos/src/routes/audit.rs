@@ -35,7 +35,7 @@ struct Body {
     c: usize,
 }
 
-pub(super) fn body(number: u64, connection: usize) -> String {
+pub(crate) fn body(number: u64, connection: usize) -> String {
     format!(r#"{{"n":{number},"c":{connection}}}"#)
 }
 
@@ -54,7 +54,7 @@ impl Delivery {
     }
 
     /// First arrivals must be what the stream must be: complete, and in the order of each device.
-    fn of(
+    pub(crate) fn of(
         target: &str,
         once: bool,
         arrivals: &[Arrival],

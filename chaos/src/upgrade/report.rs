@@ -2,11 +2,14 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::mixed;
+use crate::routes::Delivery;
 
 /// The whole story.
 #[derive(Debug)]
 pub struct Report {
     pub steps: Vec<Step>,
+    /// What the endpoints of routes have got; empty if the earlier release has no routes.
+    pub deliveries: Vec<Delivery>,
     /// The report of the mixed workload.
     pub work: mixed::Report,
 }
@@ -35,6 +38,13 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for step in &self.steps {
             writeln!(f, "{step}")?;
+        }
+        for one in &self.deliveries {
+            writeln!(
+                f,
+                "routed to {}: {} events, {} repeats",
+                one.target, one.arrived, one.repeats
+            )?;
         }
         write!(f, "{}", self.work)
     }

@@ -1,25 +1,25 @@
 use std::collections::BTreeMap;
 use std::future::ready;
+use std::net::Ipv4Addr;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use tokio::time::Instant;
 
+use super::routed::Routed;
 use super::{Plan, Report, Step};
 use crate::harness::{
-    ClusterStatus, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Release, Signal, until,
+    ClusterStatus, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place, Release, Signal, until,
 };
 use crate::load::Pace;
 use crate::mixed::{Excuse, Hands, LIMITS, Work, settled};
 
 pub(super) const NODES: u64 = 3;
-/// As many for each node.
-const PARTITIONS: u16 = 15;
 /// Messages per second of one who only sends telemetry.
 const RATE: u32 = 20;
 /// For what must happen; a machine that compiles next to it takes longer.
-const PATIENCE: Patience = Patience::seconds(90);
+pub(super) const PATIENCE: Patience = Patience::seconds(90);
 /// A connection may break a moment after what broke it.
 const GRACE: Duration = Duration::from_secs(2);
 /// The hub's error for a partition that changes too fast to be compared.
@@ -32,6 +32,8 @@ const COPIES: &str = "roost_raft_snapshots_sent_total";
 pub(super) struct Story {
     fleet: Fleet,
     work: Work,
+    /// None if the earlier release has no routes.
+    routed: Option<Routed>,
     earlier: Release,
     current: Release,
     excuses: Vec<Excuse>,
@@ -40,26 +42,39 @@ pub(super) struct Story {
 
 impl Story {
     /// Three nodes of the earlier release, and everybody who works.
-    pub(super) async fn start(plan: &Plan) -> anyhow::Result<Self> {
+    pub(super) async fn start(plan: &Plan, partitions: u16) -> anyhow::Result<Self> {
         let fleet = FleetPlan {
             folder: plan.folder.clone(),
             first_address: plan.first_address,
             founders: NODES,
             most: NODES,
-            partitions: PARTITIONS,
+            partitions,
             events: &["twinChangeEvents"],
             limits: LIMITS,
             retention: EVERYTHING,
             logs: Logs::Short,
         };
         let mut fleet = tokio::task::spawn_blocking(move || Fleet::prepare(fleet)).await??;
+        let has_routes = !plan.earlier.is_first().await?;
         for node in 1..=NODES {
+            if has_routes {
+                let place = Place {
+                    address: Ipv4Addr::from(u32::from(plan.first_address) + node as u32 - 1),
+                    data: fleet.data(node),
+                    launcher: vec!["env".into(), "ROOST_ROUTING__FOLDER=routed".into()],
+                };
+                fleet.place(node, place);
+            }
             fleet.install(node, &plan.earlier);
             fleet.start(node, 1..=NODES)?;
         }
         for node in 1..=NODES {
             fleet.probes(node)?.until_ready(PATIENCE).await?;
         }
+        let routed = match has_routes {
+            true => Some(Routed::start(&mut fleet).await?),
+            false => None,
+        };
         let hands = Hands {
             nodes: NODES,
             devices: plan.devices,
@@ -71,6 +86,7 @@ impl Story {
         Ok(Self {
             fleet,
             work,
+            routed,
             earlier: plan.earlier.clone(),
             current: Release::current()?,
             excuses: Vec::new(),
@@ -163,6 +179,7 @@ impl Story {
         let why = refused
             .err()
             .context("an upgrade was finished with nodes of two releases")?;
+        ensure!(why.to_string().contains("release"), "{why}");
         self.ends(
             format!("the upgrade cannot be finished: {}", why.to_string().trim()),
             &[],
@@ -208,12 +225,19 @@ impl Story {
 
     /// Lets everybody come to the end, and holds every promise against what they noted.
     pub(super) async fn end(self) -> anyhow::Result<Report> {
-        let work = self
+        let mut work = self
             .work
             .finish(&self.fleet, 1, Vec::new(), self.excuses)
             .await?;
+        let deliveries = match self.routed {
+            Some(routed) => routed.finish(&work.journals).await?,
+            None => Vec::new(),
+        };
+        let undelivered = deliveries.iter().flat_map(|one| one.broken.clone());
+        work.report.add_broken(undelivered);
         Ok(Report {
             steps: self.steps,
+            deliveries,
             work: work.report,
         })
     }
@@ -260,6 +284,9 @@ impl Story {
         let nodes: Vec<u64> = (1..=NODES).collect();
         let calm = settled(&self.fleet, &nodes, &self.work, PATIENCE).await;
         calm.with_context(|| what.clone())?;
+        if let Some(routed) = &self.routed {
+            routed.goes_on().await.with_context(|| what.clone())?;
+        }
         let to = Instant::now() + GRACE;
         self.excuses.extend(hit.iter().map(|node| Excuse {
             node: *node,

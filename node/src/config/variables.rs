@@ -10,12 +10,13 @@ pub(super) const PREFIX: &str = "ROOST_";
 pub(super) const SEPARATOR: &str = "__";
 
 /// Variables of the scripts and tests of the project.
-const SCRIPTS: [&str; 7] = [
+const SCRIPTS: [&str; 8] = [
     "ROOST_BINARY",
     "ROOST_CACHE",
     "ROOST_NODE_PATH",
     "ROOST_OLD_BINARY",
     "ROOST_PYTHON",
+    "ROOST_RELEASED",
     "ROOST_UPDATE",
     "ROOST_BENCH",
 ];

@@ -9,12 +9,16 @@ mod document;
 mod offered;
 mod stored;
 
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use crate::house::tree;
 
-/// The releases whose data and programs count.
-const RELEASES: [&str; 1] = ["ec11c7d"];
+/// The releases whose data and programs count, with the address at which the hub in their data listens.
+const RELEASES: [(&str, Ipv4Addr); 2] = [
+    ("ec11c7d", Ipv4Addr::new(127, 0, 61, 1)),
+    ("01e7586", Ipv4Addr::new(127, 0, 62, 1)),
+];
 
 fn folder(release: &str) -> PathBuf {
     tree::root().join("tests/released").join(release)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use roost_chaos::harness::roost_binary;
@@ -26,7 +27,7 @@ fn everything_that_a_release_offered_is_still_there() {
         )
         .unwrap();
     }
-    for release in RELEASES {
+    for (release, _) in RELEASES {
         let then = fs::read_to_string(folder(release).join("offered.txt")).unwrap();
         let gone: Vec<&str> = then.lines().filter(|line| !now.contains(*line)).collect();
         assert!(then.lines().count() > 1_000, "{release} offered more");
@@ -68,7 +69,7 @@ fn metric(line: &str, offered: &mut BTreeSet<String>) {
 
 #[test]
 fn a_release_s_configuration_means_what_it_meant() {
-    for release in RELEASES {
+    for (release, _) in RELEASES {
         let data = Copy::of(release, "configuration");
         let file = data.path().join("node-1.toml");
         let output = Command::new(roost_binary().unwrap())
@@ -80,19 +81,31 @@ fn a_release_s_configuration_means_what_it_meant() {
         assert!(output.status.success(), "{release}: {trouble}");
         let now: Table = toml::from_slice(&output.stdout).unwrap();
         let then: Table = toml::from_slice(&fs::read(&file).unwrap()).unwrap();
-        assert_within("", &Value::Table(then), &Value::Table(now));
+        assert_within(&data.path(), "", &Value::Table(then), &Value::Table(now));
     }
 }
 
-fn assert_within(place: &str, then: &Value, now: &Value) {
+/// Relative paths start at `folder`.
+fn assert_within(folder: &Path, place: &str, then: &Value, now: &Value) {
     match (then, now) {
         (Value::Table(then), Value::Table(now)) => {
             for (name, value) in then {
                 let place = format!("{place}.{name}");
                 let kept = now.get(name);
-                assert_within(&place, value, kept.unwrap_or_else(|| panic!("no {place}")));
+                assert_within(
+                    folder,
+                    &place,
+                    value,
+                    kept.unwrap_or_else(|| panic!("no {place}")),
+                );
             }
         }
+        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
+            for (then, now) in then.iter().zip(now) {
+                assert_within(folder, place, then, now);
+            }
+        }
+        (Value::String(then), Value::String(now)) if folder.join(then) == Path::new(now) => {}
         (then, now) => assert_eq!(then, now, "{place}"),
     }
 }

@@ -1,18 +1,17 @@
 //! The data of a release, opened by this one.
 
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
 
 use reqwest::Method;
-use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal};
+use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
 use serde_json::{Map, Value, json};
 
 use super::{RELEASES, folder};
 
-/// Where the hubs in these folders listen.
-const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 61, 1);
+/// The entry for the devices of a second hub, in releases that have several.
+const SECOND_HUB: &str = "hub b.local";
 /// What a hub says of the present, not of what it has stored.
 const PRESENT: [&str; 3] = [
     "connectionState",
@@ -22,15 +21,18 @@ const PRESENT: [&str; 3] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_that_a_release_stored_is_there_and_the_same() {
-    for release in RELEASES {
+    for (release, address) in RELEASES {
         let copy = Copy::of(release, "data");
         let data = copy.path();
-        let cluster = tokio::task::spawn_blocking(move || DevCluster::open(&data, ADDRESS));
+        let cluster = tokio::task::spawn_blocking(move || DevCluster::open(&data, address));
         let cluster = cluster.await.unwrap().unwrap();
         let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
-        let now = everything(&hub).await.unwrap();
+        let mut now = everything(&hub).await.unwrap();
         let then: Map<String, Value> =
             serde_json::from_slice(&fs::read(copy.0.join("stored.json")).unwrap()).unwrap();
+        if then.contains_key(SECOND_HUB) {
+            now.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));
+        }
         let mut lost = Vec::new();
         compare("", &Value::Object(then), &Value::Object(now), &mut lost);
         assert!(lost.is_empty(), "of {release}:\n{}", lost.join("\n"));
@@ -123,6 +125,7 @@ async fn everything(hub: &ServiceClient) -> anyhow::Result<Map<String, Value>> {
     for (name, path) in [
         ("policies", "/admin/policies"),
         ("hub", "/admin/hub"),
+        ("routing", "/admin/routing"),
         ("authorities", "/admin/certificates"),
     ] {
         all.insert(name.to_owned(), get(path).await?);
@@ -171,4 +174,18 @@ async fn found_by_tag(hub: &ServiceClient) -> anyhow::Result<Value> {
         .collect();
     names.sort_unstable();
     Ok(json!(names))
+}
+
+/// The lines of `roost export`, ordered by id.
+fn export_of_second_hub(data: &Path) -> Value {
+    let mut export = Command::new(roost_binary().unwrap());
+    export
+        .args(["export", "-", "--hub", "b.local"])
+        .env("ROOST_DATA", data);
+    let output = export.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let lines = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    let mut lines: Vec<Value> = lines.map(Result::unwrap).collect();
+    lines.sort_by_key(|line| line["id"].to_string());
+    Value::Array(lines)
 }
