@@ -39,6 +39,7 @@ KINDS = {
     "plain-nats": variants.PlainNats,
     "nats-credentials": variants.NatsWithCredentials,
     "plain-mosquitto": variants.PlainMosquitto,
+    "old-mqtt": variants.OldMqtt,
     "plain-influxdb": variants.PlainInflux,
     "self-signed-postgresql": variants.SelfSignedPostgres,
     "pgbouncer": variants.PgBouncer,

@@ -133,14 +133,17 @@ class Mosquitto(Target):
 
         self.arrivals, subscribed = [], threading.Event()
         self.client = Client()
-        self.client.username_pw_set(USER, PASSWORD)
-        self.client.tls_set(self.ca, self.pki / "node-1.pem", self.pki / "node-1-key.pem")
+        self.sign_in()
         self.client.on_subscribe = lambda *_: subscribed.set()
         self.client.on_message = lambda _client, _data, message: self.arrivals.append(message)
         self.client.connect(self.host, self.port, keepalive=600)
         self.client.subscribe("iot/+", qos=0)
         self.client.loop_start()
         assert subscribed.wait(30)
+
+    def sign_in(self):
+        self.client.username_pw_set(USER, PASSWORD)
+        self.client.tls_set(self.ca, self.pki / "node-1.pem", self.pki / "node-1-key.pem")
 
     def endpoint(self):
         where = {"url": f"mqtts://{self.host}:{self.port}", "topic": "iot/{deviceId}"}

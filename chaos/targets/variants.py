@@ -145,6 +145,26 @@ class PlainMosquitto(brokers.Mosquitto):
         return [fault(forbidden, "InternalError", "not authorized") | {"setAside": 2}]
 
 
+class OldMqtt(brokers.Mosquitto):
+    """The MQTT listener of NATS, which knows version 3.1.1 only."""
+
+    def command(self) -> list[str]:
+        mqtt = {"listen": f"{self.host}:{self.port}"}
+        (self.folder / "nats.conf").write_text(json.dumps({"server_name": "old", "mqtt": mqtt}))
+        where = ["-a", self.host, "-p", str(self.free_port())]
+        return [program("nats-server"), *where, "-js", "-sd", "data", "-c", "nats.conf"]
+
+    def sign_in(self) -> None:
+        """It asks for nothing."""
+
+    def endpoint(self) -> Fields:
+        where = {"url": f"mqtt://{self.host}:{self.port}?client_id=hub-{{partition}}", "topic": "iot/{deviceId}"}
+        return where | {"encoding": "JSON", "maxMessageSizeInBytes": MAX_BYTES}
+
+    def faults(self) -> list[Fields]:
+        return []
+
+
 class SelfSignedPostgres(databases.Postgres):
     """Its certificate is the one that `openssl req -x509` makes."""
 

@@ -9,6 +9,7 @@ mod content;
 mod folder;
 mod object;
 mod store;
+mod turns;
 
 use futures::future::BoxFuture;
 use roost_actors::sink::{Confinement, Destination, Sink, Verdict};
@@ -65,7 +66,7 @@ impl Settings {
             Store::Folder(root) => Writer::Folder(
                 StagedFile::create(root, to.hub.to_string(), path, confinement.cloned()).await?,
             ),
-            Store::Remote(remote) => Writer::Object(Upload::new(remote.open(dialer)?, &path)?),
+            Store::Remote(remote) => Writer::Object(remote.upload(dialer, &path)?),
         };
         Ok(Box::new(File {
             name: to.file_name.clone(),
@@ -106,7 +107,7 @@ impl File {
                 file.publish().await? || file.existing_begins_with(content).await?
             }
             Writer::Object(upload) => {
-                upload.publish().await?
+                upload.publish(is_named_by_content).await?
                     || upload
                         .existing_begins_with(&content)
                         .await?

@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 
 use super::client::MAX_RANGE_BYTES;
 use super::content::Content;
+use super::turns;
 use crate::failure::{Deadline, describe, transient};
 
 /// A smaller file is one request. S3 wants at least 5 MiB in a part, and some stores parts of one size.
@@ -21,15 +22,22 @@ pub(super) struct Upload {
     path: Path,
     buffer: Vec<u8>,
     parts: Option<Box<dyn MultipartUpload>>,
+    /// The file's name among those of all stores, if this store completes an upload whether the name is free or not.
+    turn: Option<String>,
 }
 
 impl Upload {
-    pub(super) fn new(store: Arc<dyn ObjectStore>, path: &str) -> Result<Self, Failure> {
+    pub(super) fn new(
+        store: Arc<dyn ObjectStore>,
+        path: &str,
+        turn: Option<String>,
+    ) -> Result<Self, Failure> {
         Ok(Self {
             store,
             path: Path::parse(path).map_err(transient)?,
             buffer: Vec::new(),
             parts: None,
+            turn,
         })
     }
 
@@ -56,16 +64,25 @@ impl Upload {
     }
 
     /// False if the name is taken. It asks first, because not every store honours a condition on every write.
-    pub(super) async fn publish(&mut self) -> Result<bool, Failure> {
+    pub(super) async fn publish(&mut self, is_named_by_content: bool) -> Result<bool, Failure> {
         let rest = std::mem::take(&mut self.buffer);
         if let Some(parts) = self.parts.as_mut().filter(|_| !rest.is_empty()) {
             parts.put_part(rest.clone().into()).await.map_err(failure)?;
         }
+        let turn = match self.turn.clone().filter(|_| self.parts.is_some()) {
+            Some(name) => Some(turns::wait_for(name).await),
+            None => None,
+        };
         let is_known_free = match self.store.head(&self.path).await {
             Ok(_) => return Ok(false),
             Err(Error::NotFound { .. }) => true,
-            // Credentials that can only write depend on the condition.
-            Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => false,
+            // Credentials that can only write depend on the condition. Without one, the name may be taken.
+            Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => {
+                if turn.is_some() && !is_named_by_content {
+                    return Ok(false);
+                }
+                false
+            }
             Err(error) if self.parts.is_some() => return Err(failure(error)),
             // The answer to the write has a reason, which that to HEAD has not.
             Err(_) => false,

@@ -14,7 +14,7 @@ use roost_model::routing::{ConnectionParts, Endpoint, Failure};
 use url::Url;
 
 use super::client::StoreClient;
-use super::object::failure;
+use super::object::{Upload, failure};
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
 use crate::http;
@@ -99,14 +99,15 @@ impl Location {
 }
 
 impl Remote {
-    pub(super) fn open(self, dialer: &Dialer) -> Result<Arc<dyn ObjectStore>, Failure> {
+    pub(super) fn upload(self, dialer: &Dialer, path: &str) -> Result<Upload, Failure> {
         // The lane retries a file, and the client a part.
         let once = RetryConfig {
             max_retries: 0,
             ..RetryConfig::default()
         };
         let client = http::client(&self.service, &self.tls, dialer)?;
-        let client = StoreClient::new(client, matches!(self.builder, Builder::S3(_)));
+        let completes_conditionally = matches!(self.builder, Builder::S3(_));
+        let client = StoreClient::new(client, completes_conditionally);
         let opened = match self.builder {
             Builder::S3(store) => store
                 .with_http_connector(client)
@@ -124,7 +125,8 @@ impl Remote {
                 .build()
                 .map(shared),
         };
-        opened.map_err(failure)
+        let turn = (!completes_conditionally).then(|| format!("{} {path}", self.service));
+        Upload::new(opened.map_err(failure)?, path, turn)
     }
 }
 

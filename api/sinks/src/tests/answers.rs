@@ -1,6 +1,8 @@
-//! Servers whose answers are too long or too deep, or come from an older protocol.
+//! Servers whose answers are too long or too deep, come from an older protocol, or fail half of the way.
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
 use super::*;
@@ -174,4 +176,53 @@ async fn a_broker_without_mqtt_5_is_spoken_to_in_3_1_1() {
             b"\0\x01t\0\x011"
         ]
     );
+}
+
+#[tokio::test]
+async fn a_part_is_tried_again_and_an_upload_that_is_given_up_is_aborted() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let service = format!("http://{}", listener.local_addr().unwrap());
+    let begun =
+        "<InitiateMultipartUploadResult><UploadId>7</UploadId></InitiateMultipartUploadResult>";
+    let store = async {
+        for (method, status, body) in [
+            ("POST", 200, begun),
+            ("PUT", 503, ""),
+            ("PUT", 200, ""),
+            ("DELETE", 204, ""),
+        ] {
+            let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+            let mut head = String::new();
+            while stream.read_line(&mut head).await.unwrap() > 2 {}
+            assert!(head.starts_with(method), "{head}");
+            let length = head
+                .lines()
+                .find_map(|line| line.strip_prefix("content-length: "));
+            stream
+                .read_exact(&mut vec![
+                    0;
+                    length.map_or(0, |length| length.parse().unwrap())
+                ])
+                .await
+                .unwrap();
+            let answer = format!(
+                "HTTP/1.1 {status} X\r\netag: e\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+                body.len()
+            );
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    };
+    let hub = async {
+        let members =
+            json!({"url": "s3://b", "serviceUrl": service, "username": "u", "password": "p"});
+        let (sinks, to) = (
+            Sinks::new(RoutingConfig::default()),
+            destination(EndpointKind::Objects, members),
+        );
+        let mut sink = sinks.connect(&to).await.unwrap();
+        let page = vec![message("d", &[], &"x".repeat(200_000)); 50];
+        sink.send(&page, Timestamp(0)).await.unwrap();
+    };
+    let both = tokio::time::timeout(Duration::from_secs(60), async { tokio::join!(store, hub) });
+    both.await.unwrap();
 }

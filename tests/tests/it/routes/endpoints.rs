@@ -48,6 +48,7 @@ async fn so_does_every_endpoint_without_tls_self_signed_or_behind_a_proxy() {
         "plain-nats",
         "nats-credentials",
         "plain-mosquitto",
+        "old-mqtt",
         "plain-influxdb",
         "self-signed-postgresql",
         "pgbouncer",
