@@ -15,6 +15,7 @@ pub(crate) mod readers;
 mod registry;
 mod revocation;
 mod routing;
+mod routing_dead_letters;
 mod trouble;
 mod twin;
 

@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 25 and 12) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 26 and 12) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release knows its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod credential;
@@ -31,6 +31,7 @@ pub(crate) mod telemetry;
 pub(crate) mod trouble;
 pub(crate) mod twin;
 
+use roost_model::routing::SetAside;
 use roost_model::{FeedbackBatch, LockToken, SymmetricKeys};
 use roost_partition::{DeadLetterView, WaitingMessage};
 
@@ -116,6 +117,9 @@ request::requests! {
     }
     routing {
         ReadLanes [24] -> [0] Vec<routing::LaneReport>, AtLeader, Always, 5;
+        SkipEvent [25, 0] -> [0] (), AtLeader, Always, 6;
+        ListLaneDeadLetters [25, 1] -> [0] Vec<SetAside>, AtLeader, Always, 6;
+        ResendLaneDeadLetters [25, 2] -> [0] bool, AtLeader, Always, 6;
     }
     trouble {
         ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always, 2;

@@ -6,9 +6,9 @@ use roost_partition::{
     Attach, BuildIndex, Command, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
     DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EnqueueMessage, Enqueued, IndexStep,
     LockFeedback, LockMessages, Locked, Outcome, PurgeQueue, Purged, QueueOutcome, RegenerateKeys,
-    Rejection, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SetCheckpoint,
-    SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed,
-    TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
+    Rejection, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters,
+    SetCheckpoint, SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept,
+    TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
 };
 
 use super::Leadership;
@@ -49,6 +49,7 @@ proposals! {
     SetCheckpoint -> roost_partition::Checkpoint, Outcome::Checkpointed(it) => it;
     DeleteCheckpoint -> (), Outcome::CheckpointDeleted => ();
     SaveLane -> (), Outcome::LaneSaved => ();
+    SaveLaneDeadLetters -> (), Outcome::LaneSaved => ();
     DeleteLane -> (), Outcome::LaneSaved => ();
     TrimEvents -> Trimmed, Outcome::Trimmed(it) => it;
     UpdateTwin -> Box<TwinUpdated>, Outcome::TwinUpdated(it) => it;

@@ -9,11 +9,13 @@
 //! Nothing here stands in the way of an acknowledgement. After a leader's death up to a second is sent again.
 
 mod backoff;
+mod dead_letters;
 mod files;
 mod forward;
 mod lane;
 mod pages;
 mod peers;
+mod resend;
 mod run;
 mod table;
 mod window;
@@ -124,9 +126,12 @@ async fn stored_or_first_record(
 pub(super) async fn save_lanes(leadership: Leadership) {
     let table = &leadership.state.lanes;
     loop {
-        let saves = table.take_changed().await.into_iter().map(async |lane| {
+        let changed = table.take_changed().await;
+        // No cursor is stored that has passed a dead letter which is not.
+        let has_failed = dead_letters::save(&leadership).await.is_err();
+        let saves = changed.into_iter().map(async |lane| {
             let id = lane.id;
-            if leadership.propose(SaveLane(lane)).await.is_err() {
+            if has_failed || leadership.propose(SaveLane(lane)).await.is_err() {
                 table.update(id, |_| ());
             }
         });

@@ -87,6 +87,10 @@ fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'
         ("PUT", "/admin/hub/certificate") => "put hub certificate",
         ("DELETE", "/admin/hub/certificate") => "delete hub certificate",
         ("PUT", "/admin/routing") => "change routing",
+        ("POST", "/admin/routing/endpoints/{name}/skip") => "skip routed event",
+        ("POST", "/admin/routing/endpoints/{name}/deadLetters/resend") => {
+            "resend dead letters of endpoint"
+        }
         ("PATCH", "/admin/hub") => "change settings",
         ("GET", "/admin/policies/{name}") => "read policy keys",
         ("PUT", "/admin/policies/{name}") => "put policy",

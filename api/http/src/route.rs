@@ -28,6 +28,7 @@ mod module;
 mod policy;
 mod route_test;
 mod routing;
+mod routing_dead_letters;
 mod routing_health;
 mod statistics;
 mod telemetry;
@@ -249,6 +250,14 @@ routes! {
     GET    "/admin/routing"                            Owner          => routing::get,
     PUT    "/admin/routing"                            Owner          => routing::put,
     GET    "/admin/routing/health"                     Owner          => routing_health::get,
+    POST   "/admin/routing/endpoints/{name}/skip"      Owner          => routing_dead_letters::skip
+        ["event"],
+    GET    "/admin/routing/endpoints/{name}/deadLetters"
+                                                       Owner          => routing_dead_letters::list
+        ["from"],
+    POST   "/admin/routing/endpoints/{name}/deadLetters/resend"
+                                                       Owner          => routing_dead_letters::resend
+        ["event"],
     POST   "/admin/routing/routes/$testnew"            Owner          => route_test::one,
     POST   "/admin/routing/routes/$testall"            Owner          => route_test::all,
     GET    "/admin/policies"                           Owner          => policy::list,

@@ -1,5 +1,6 @@
 //! `roost endpoint …`
 
+mod dead_letters;
 mod health;
 mod members;
 
@@ -19,7 +20,11 @@ Examples:
   roost endpoint list                           health, and how much waits
   roost endpoint show db                        its last error, and the messages that were set aside
   roost endpoint update db --password @db.pass
+  roost endpoint skip db --event 2-1041         dead-letter a message that holds the others up
+  roost endpoint dead-letters db
+  roost endpoint resend db                      all of its dead letters, once the cause is mended
   roost endpoint pause db
+  roost endpoint resume --all
   roost endpoint replay db --from 2026-05-01T10:00:00Z
 
 An endpoint gets messages once a route names it: see `roost route`. A secret is given as it is,
@@ -65,9 +70,12 @@ enum EndpointCommand {
         force: bool,
     },
     /// Stop sending; messages wait for as long as retention keeps them
-    Pause(Named),
+    Pause(OneOrAll),
     /// Go on sending where it has stopped
-    Resume(Named),
+    Resume(OneOrAll),
+    Skip(dead_letters::SkipArgs),
+    DeadLetters(dead_letters::ListArgs),
+    Resend(dead_letters::ResendArgs),
     /// Send again from a time on, or skip to it
     Replay {
         #[command(flatten)]
@@ -82,6 +90,18 @@ enum EndpointCommand {
 struct Named {
     /// The endpoint: letters, digits, `-`, `.` and `_`
     name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Args)]
+struct OneOrAll {
+    /// The endpoint
+    #[arg(required_unless_present = "all")]
+    name: Option<String>,
+    /// Every endpoint of the hub
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -140,6 +160,11 @@ impl EndpointArgs {
         let (done, endpoint) = match self.command {
             EndpointCommand::List(args) => return args.execute().await,
             EndpointCommand::Show(args) => return args.execute().await,
+            EndpointCommand::Skip(args) => return args.execute().await,
+            EndpointCommand::DeadLetters(args) => return args.execute().await,
+            EndpointCommand::Resend(args) => return args.execute().await,
+            EndpointCommand::Pause(chosen) => return chosen.set_paused(true).await,
+            EndpointCommand::Resume(chosen) => return chosen.set_paused(false).await,
             EndpointCommand::Create {
                 kind,
                 endpoint,
@@ -174,14 +199,6 @@ impl EndpointArgs {
                     .await?;
                 ("deleted", endpoint)
             }
-            EndpointCommand::Pause(endpoint) => {
-                endpoint.set(&json!({"isPaused": true})).await?;
-                ("paused", endpoint)
-            }
-            EndpointCommand::Resume(endpoint) => {
-                endpoint.set(&json!({"isPaused": null})).await?;
-                ("resumed", endpoint)
-            }
             EndpointCommand::Replay { endpoint, from } => {
                 // Only a new value counts, and this one may be there from the last time.
                 endpoint.set(&json!({"startAt": null})).await?;
@@ -190,6 +207,30 @@ impl EndpointArgs {
             }
         };
         say!("{} {}", Paint::stdout().good(done), endpoint.name);
+        Ok(())
+    }
+}
+
+impl OneOrAll {
+    async fn set_paused(self, is_paused: bool) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let changed = client.change_routing(|all| {
+            let chosen = match &self.name {
+                Some(name) => vec![all.endpoint(name)?],
+                None => all.endpoints(),
+            };
+            for endpoint in chosen {
+                endpoint["isPaused"] = json!(is_paused.then_some(true));
+            }
+            Ok(())
+        });
+        changed.await?;
+        let done = if is_paused { "paused" } else { "resumed" };
+        say!(
+            "{} {}",
+            Paint::stdout().good(done),
+            self.name.as_deref().unwrap_or("all endpoints")
+        );
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::input;
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
-use crate::service::{ServiceClient, TargetArgs, text_of};
+use crate::service::{RoutingDocument, ServiceClient, TargetArgs, text_of};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,7 +63,7 @@ enum RouteCommand {
     Export(TargetArgs),
     /// Replace all endpoints, routes and enrichments by a document
     Import {
-        /// The file; `-` is standard input
+        /// The file: the routing, or Azure's template or description of a hub; `-` is standard input
         file: String,
         #[command(flatten)]
         target: TargetArgs,
@@ -153,11 +153,7 @@ impl RouteArgs {
                 ("updated", FALLBACK_NAME.to_owned())
             }
             RouteCommand::Import { file, target } => {
-                let (client, document) = (connect(&target)?, input::json("the routing", &file)?);
-                client
-                    .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
-                    .await?;
-                return list(&client, false).await;
+                return import(&connect(&target)?, &file).await;
             }
         };
         say!("{} {name}", Paint::stdout().good(done));
@@ -208,6 +204,46 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
         "the condition has a fault in {error}\n  {}\n  {indent}{marks}{hint}",
         one_line(&line)
     )
+}
+
+/// Replaces the routing, and names what is gone with that.
+async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
+    let mut document = input::json("the routing", file)?;
+    if let Some(inner) = routing_within(&serde_json::from_str(document.get())?)? {
+        document = serde_json::value::to_raw_value(inner)?;
+    }
+    let before = client.routing().await?.names()?;
+    let saved = client
+        .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
+        .await?;
+    let after = RoutingDocument(saved.json().await?).names()?;
+    for name in before
+        .iter()
+        .filter(|name| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name)))
+    {
+        say!("{} {name}", Paint::stdout().strong("removed"));
+    }
+    list(client, false).await
+}
+
+/// The routing in what `az iot hub show` prints, in its `properties`, or in a template with one hub.
+fn routing_within(document: &Value) -> anyhow::Result<Option<&Value>> {
+    let Some(resources) = document["resources"].as_array() else {
+        return Ok(document
+            .get("routing")
+            .or(document.pointer("/properties/routing")));
+    };
+    let found: Vec<_> = resources
+        .iter()
+        .filter_map(|resource| resource.pointer("/properties/routing"))
+        .collect();
+    match found[..] {
+        [routing] => Ok(Some(routing)),
+        _ => bail!(
+            "the template has {} hubs with a routing; give the properties.routing of one",
+            found.len()
+        ),
+    }
 }
 
 async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {

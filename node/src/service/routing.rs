@@ -22,6 +22,20 @@ impl ServiceClient {
             .map(RoutingDocument)
     }
 
+    /// Posts to a path below an endpoint, about one event or all.
+    pub(crate) async fn post_to_endpoint(
+        &self,
+        name: &str,
+        path: &[&str],
+        event: Option<&str>,
+    ) -> Result<(), ServiceError> {
+        let path = [&PATH[..], &["endpoints", name], path].concat();
+        let query = Vec::from_iter(event.map(|event| ("event", event)));
+        self.upload(&path, &query, Vec::new().into())
+            .await
+            .map(drop)
+    }
+
     /// Makes a change, again if somebody else's has come between.
     pub(crate) async fn change_routing(
         &self,
@@ -70,12 +84,40 @@ impl RoutingDocument {
         Ok(&mut self.list("/routes")?[place])
     }
 
-    pub(crate) fn endpoint(&mut self, name: &str) -> anyhow::Result<&mut Value> {
+    pub(crate) fn endpoints(&mut self) -> Vec<&mut Value> {
         let lists = self.0["endpoints"].as_object_mut().into_iter().flatten();
-        let mut all: Vec<_> = lists
+        lists
             .filter_map(|(_, list)| list.as_array_mut())
             .flatten()
+            .collect()
+    }
+
+    /// Everything in it, each as `endpoint archive` and so on.
+    pub(crate) fn names(&mut self) -> anyhow::Result<Vec<String>> {
+        let endpoints = self.endpoints().into_iter();
+        let mut names: Vec<_> = endpoints
+            .map(|one| format!("endpoint {}", text_of(one, "name")))
             .collect();
+        for (what, pointer, member) in [
+            ("route", "/routes", "name"),
+            ("enrichment", "/enrichments", "key"),
+        ] {
+            names.extend(
+                self.list(pointer)?
+                    .iter()
+                    .map(|one| format!("{what} {}", text_of(one, member))),
+            );
+        }
+        names.extend(
+            self.0
+                .get("fallbackRoute")
+                .map(|_| "the fallback route".to_owned()),
+        );
+        Ok(names)
+    }
+
+    pub(crate) fn endpoint(&mut self, name: &str) -> anyhow::Result<&mut Value> {
+        let mut all = self.endpoints();
         let place = find(
             "endpoint",
             all.iter().map(|one| text_of(one, "name")).collect(),

@@ -9,7 +9,7 @@ use crate::hub_events::HubEvents;
 use crate::op::{
     self, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint, DeleteIdentity,
     DeleteLane, Detach, PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SaveLane,
-    SetCheckpoint, Subscribe, TrimEvents, UpdateIdentity, UpdateTwin,
+    SaveLaneDeadLetters, SetCheckpoint, Subscribe, TrimEvents, UpdateIdentity, UpdateTwin,
 };
 
 /// One entry's commands, and the moment at which the leader proposed them.
@@ -64,6 +64,8 @@ pub enum Command {
     SaveLane(Box<SaveLane>),
     /// Forgets it.
     DeleteLane(DeleteLane),
+    /// Adds and removes dead letters of an endpoint.
+    SaveLaneDeadLetters(Box<SaveLaneDeadLetters>),
 }
 
 impl Envelope {
@@ -127,6 +129,7 @@ impl Command {
             | Self::BuildIndex(_)
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
+            Self::SaveLaneDeadLetters(_) => Level::DOCUMENTS,
         }
     }
 
@@ -141,6 +144,7 @@ impl Command {
                 Self::UpdateTwin(op) => op.size_hint(),
                 Self::PutIdentity(op) => op.size_hint(),
                 Self::SaveLane(op) => op.size_hint(),
+                Self::SaveLaneDeadLetters(op) => op.size_hint(),
                 Self::ReportTwin(op) => op.patch.encoded_len(),
                 Self::Queue(QueueCommand::Enqueue(op)) => op.content_len(),
                 _ => 0,
@@ -176,6 +180,7 @@ from_operation! {
     RegenerateKeys in Box,
     Renew in Box,
     SaveLane in Box,
+    SaveLaneDeadLetters in Box,
     DeleteLane,
 }
 

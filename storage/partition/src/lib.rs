@@ -79,8 +79,9 @@ pub use op::{
     EnqueueMessage, Enqueued, Hold, ImportedTwin, IndexStep, LockFeedback, LockMessages, Locked,
     NewIdentity, PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome,
     RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane,
-    SetCheckpoint, SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept,
-    TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    SaveLaneDeadLetters, SetCheckpoint, SettleFeedback, SettleMessage, Subscribe, Subscribed,
+    SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
+    WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;

@@ -45,7 +45,7 @@ pub use queue::{
 pub use regenerate_keys::{RegenerateKeys, WhichKey};
 pub use renew::{Renew, Renewed};
 pub use report_twin::ReportTwin;
-pub use save_lane::{DeleteLane, SaveLane};
+pub use save_lane::{DeleteLane, SaveLane, SaveLaneDeadLetters};
 pub use set_checkpoint::SetCheckpoint;
 pub use subscribe::{Subscribe, Subscribed};
 pub use trim_events::{TrimEvents, Trimmed};

@@ -46,7 +46,7 @@ pub enum Outcome {
     IndexStep(IndexStep),
     /// Of `Renew`.
     Renewed(Renewed),
-    /// Of `SaveLane` and `DeleteLane`.
+    /// Of `SaveLane`, `SaveLaneDeadLetters` and `DeleteLane`.
     LaneSaved,
     /// The command was refused and changed nothing.
     Rejected(Rejection),

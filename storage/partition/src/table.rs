@@ -8,6 +8,7 @@
 //!                 1                             membership
 //!                 2, sequence number u64 BE     Mark
 //!                 3, lane u64 BE                StoredLane
+//!                 4, lane, sequence, u64 BE     SetAside: a dead letter of a route
 //!  0  partition   (no copy, no tail)            pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState

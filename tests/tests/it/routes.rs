@@ -2,8 +2,10 @@
 
 mod archive;
 mod commands;
+mod dead_letters;
 mod document;
 mod endpoints;
+mod further_hub;
 mod refusals;
 mod retention;
 mod sizes;

@@ -22,6 +22,7 @@ impl Lane {
     pub(super) async fn back_off(&mut self, mut failure: Failure) {
         let now = self.leadership.now();
         let is_only_slow = failure.kind == FailureKind::Throttled
+            && failure.retry_after < Some(THROTTLING_GRACE)
             && now.since(self.inspect(|record| record.last_success_at)) < THROTTLING_GRACE;
         if !is_only_slow || self.destination.kind.writes_files() {
             self.sink = None;
@@ -70,6 +71,7 @@ impl Lane {
             biased;
             () = sleep(backoff) => self.failures += 1,
             () = new_message => {}
+            () = self.control.wake.notified() => {}
         }
     }
 

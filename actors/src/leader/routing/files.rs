@@ -15,7 +15,7 @@ use roost_partition::{SaveLane, StoredLane};
 use tokio::time::{Instant, sleep_until};
 
 use super::lane::{Lane, within};
-use super::{first_event, read};
+use super::{dead_letters, first_event, read};
 
 /// While a span is open, the lane looks this often how much waits.
 const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -171,8 +171,12 @@ impl Lane {
             routing: self.routing,
             record: self.inspect(Clone::clone),
         };
-        let saved = self.leadership.propose(SaveLane(lane)).await;
-        saved.map_err(|_| {
+        let leadership = &self.leadership;
+        let saved = async {
+            dead_letters::save(leadership).await?;
+            leadership.propose(SaveLane(lane)).await
+        };
+        saved.await.map_err(|_| {
             Failure::new(
                 FailureKind::InternalError,
                 "the partition takes no writes at the moment",

@@ -40,7 +40,7 @@ struct Round {
 /// What became of a batch, beside its dead letters.
 #[derive(Default)]
 pub(super) struct Sent {
-    pub(super) accepted: u64,
+    pub(super) accepted: Vec<SequenceNumber>,
     pub(super) refused: Vec<(RoutedMessage, String)>,
     pub(super) failure: Option<Failure>,
 }
@@ -106,7 +106,7 @@ impl Lane {
                 self.note_refusal(round, &message, &reason);
                 held.push(message);
             }
-            if sent.accepted > 0
+            if !sent.accepted.is_empty()
                 && let Some(doubt) = self.doubt
             {
                 let last = held.iter().map(|message| message.sequence.next());
@@ -115,7 +115,7 @@ impl Lane {
                 pending.append(&mut held);
                 pending.sort_by_key(|message| message.sequence);
             }
-            self.note_delivered(sent.accepted);
+            self.note_delivered(sent.accepted.len() as u64);
             if is_blocked_before && round.first.is_none() {
                 // The lane goes back to its cursor.
                 return failure.map_or(Ok(()), Err);
@@ -155,7 +155,7 @@ impl Lane {
             return Ok(None);
         }
         let sent = self.send_batch(&mut page.messages).await;
-        self.note_delivered(sent.accepted);
+        self.note_delivered(sent.accepted.len() as u64);
         match sent.failure {
             Some(failure) => Err(failure),
             None => Ok(sent
@@ -200,7 +200,7 @@ impl Lane {
             match verdict {
                 Verdict::Accepted => {
                     self.settled.insert(message.sequence);
-                    sent.accepted += 1;
+                    sent.accepted.push(message.sequence);
                 }
                 Verdict::Refused(reason) if message.sequence >= self.proven_to => {
                     sent.refused.push((message, reason))

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::backlog;
 use super::pages::{self, Selection};
+use super::table::Control;
 use super::window::Window;
 use crate::leader::Leadership;
 use crate::node::routing::LaneMetrics;
@@ -36,6 +37,7 @@ pub(super) struct Lane {
     pub(super) sink: Option<Box<dyn Sink>>,
     pub(super) metrics: LaneMetrics,
     pub(super) window: Window,
+    pub(super) control: Arc<Control>,
     /// Events after the cursor that are delivered or dead-lettered, and are not sent again.
     pub(super) settled: BTreeSet<SequenceNumber>,
     pub(super) doubt: Option<Doubt>,
@@ -86,6 +88,7 @@ impl Lane {
                 is_enforced: routing.is_confined(endpoint),
                 ..Confinement::default()
             }),
+            control: leadership.state.lanes.control(id),
             leadership,
             id,
             routing: routing.etag,
@@ -152,6 +155,15 @@ impl Lane {
         &mut self,
         range: Range<SequenceNumber>,
     ) -> Result<Selection, Failure> {
+        self.select_among(range, |_| true).await
+    }
+
+    /// As [`Lane::select`], for some of the range's events.
+    pub(super) async fn select_among(
+        &mut self,
+        range: Range<SequenceNumber>,
+        is_wanted: impl Fn(SequenceNumber) -> bool,
+    ) -> Result<Selection, Failure> {
         let mut page =
             pages::select(&self.leadership, &self.selector, range, self.counted_to).await?;
         let newest = self.leadership.context.routing();
@@ -176,8 +188,9 @@ impl Lane {
             all.filter(|sequence| *sequence >= record.next).collect()
         });
         self.settled.extend(dead);
-        page.messages
-            .retain(|message| !self.settled.contains(&message.sequence));
+        page.messages.retain(|message| {
+            is_wanted(message.sequence) && !self.settled.contains(&message.sequence)
+        });
         Ok(page)
     }
 
@@ -296,7 +309,10 @@ impl Lane {
         );
         self.settled.insert(message.sequence);
         self.metrics.set_aside.increment(1);
-        self.update(|record| record.note_set_aside(message.sequence, &reason, now));
+        self.leadership
+            .state
+            .lanes
+            .add_dead_letter(self.id, message.sequence, reason.clone(), now);
         if self.may_log(Notice::DeadLetter) {
             let (event, identity) = (message.id(), &message.sender);
             tracing::warn!(event, %identity, reason, "the endpoint can never take a message, which is set aside");

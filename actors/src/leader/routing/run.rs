@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roost_model::routing::{Failure, FileSettings};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::Instrument as _;
 
 use super::lane::Lane;
@@ -29,10 +29,9 @@ impl Lane {
         let deliver = async move {
             loop {
                 self.wait_for_events().await;
-                let delivered = match &files {
-                    _ if is_paused => self.wait_while_paused().await,
-                    Some(settings) => self.write_file(settings).await,
-                    None => self.forward().await,
+                let delivered = match is_paused {
+                    true => self.wait_while_paused().await,
+                    false => self.deliver(files.as_ref()).await,
                 };
                 if let Err(failure) = delivered {
                     self.back_off(failure).await;
@@ -42,13 +41,28 @@ impl Lane {
         deliver.instrument(span)
     }
 
+    /// Dead letters that are sent again take turns with the events that wait.
+    async fn deliver(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
+        let resent = self.resend(files).await;
+        if self.place() >= self.leadership.reader().bounds().next {
+            return resent.map(|()| self.note_unblocked());
+        }
+        match files {
+            Some(settings) => self.write_file(settings).await?,
+            None => self.forward().await?,
+        }
+        resent
+    }
+
     async fn wait_for_events(&mut self) {
         self.observe();
-        while timeout(IDLE_TIMEOUT, self.until_appended(self.place()))
-            .await
-            .is_err()
-        {
-            self.sink = None;
+        while self.control.resend.lock().is_empty() {
+            tokio::select! {
+                biased;
+                () = self.until_appended(self.place()) => return,
+                () = self.control.wake.notified() => {}
+                () = sleep(IDLE_TIMEOUT) => self.sink = None,
+            }
         }
     }
 

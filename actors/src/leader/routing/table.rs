@@ -1,10 +1,12 @@
 //! The lanes' records in the leader's memory. They outlive the lanes' tasks, and are ahead of the rows.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roost_model::routing::{LaneId, LaneRecord};
+use roost_model::routing::{LaneId, LaneRecord, SetAside};
+use roost_model::{SequenceNumber, Timestamp};
 use roost_partition::StoredLane;
 use tokio::sync::Notify;
 
@@ -19,6 +21,20 @@ pub(in crate::leader) struct LaneTable {
     /// The last page that was read near the stream's end, for the other lanes that stand there.
     pub(super) newest_page: tokio::sync::Mutex<Option<Arc<Page>>>,
     pub(super) peers: PeerCache,
+    /// Changes of dead letters that are not proposed yet; none removes one.
+    pub(super) unsaved: Mutex<BTreeMap<(LaneId, SequenceNumber), Option<SetAside>>>,
+    /// Held while these are proposed, which keeps their order.
+    pub(super) saving: tokio::sync::Mutex<()>,
+    controls: Mutex<BTreeMap<LaneId, Arc<Control>>>,
+}
+
+/// What the operator has asked of a lane in this term.
+#[derive(Debug, Default)]
+pub(super) struct Control {
+    /// Ends a backoff, or the wait for events.
+    pub(super) wake: Notify,
+    /// The dead letters in these ranges are to be sent again.
+    pub(super) resend: Mutex<Vec<Range<SequenceNumber>>>,
 }
 
 impl LaneTable {
@@ -36,6 +52,50 @@ impl LaneTable {
 
     pub(super) fn retain(&self, wanted: &BTreeSet<LaneId>) {
         self.lanes.lock().retain(|id, _| wanted.contains(id));
+        self.controls.lock().retain(|id, _| wanted.contains(id));
+        self.unsaved.lock().retain(|(id, _), _| wanted.contains(id));
+    }
+
+    pub(super) fn control(&self, id: LaneId) -> Arc<Control> {
+        Arc::clone(self.controls.lock().entry(id).or_default())
+    }
+
+    /// Adds a dead letter, or gives one a new reason. One before the cursor was counted when the lane passed it.
+    pub(super) fn add_dead_letter(
+        &self,
+        id: LaneId,
+        sequence: SequenceNumber,
+        reason: String,
+        at: Timestamp,
+    ) {
+        let letter = SetAside {
+            sequence,
+            at,
+            reason,
+        };
+        self.unsaved
+            .lock()
+            .insert((id, sequence), Some(letter.clone()));
+        self.update(id, |record| {
+            match record
+                .set_aside
+                .iter_mut()
+                .find(|known| known.sequence == sequence)
+            {
+                Some(known) => known.reason = letter.reason,
+                None if sequence >= record.next => {
+                    record.note_set_aside(sequence, &letter.reason, at)
+                }
+                None => {}
+            }
+        });
+    }
+
+    pub(super) fn remove_dead_letter(&self, id: LaneId, sequence: SequenceNumber) {
+        self.unsaved.lock().insert((id, sequence), None);
+        self.update(id, |record| {
+            record.set_aside.retain(|known| known.sequence != sequence)
+        });
     }
 
     pub(super) fn inspect<T: Default>(&self, id: LaneId, look: impl FnOnce(&LaneRecord) -> T) -> T {

@@ -13,6 +13,7 @@ use serde_json::Value as Json;
 use utoipa::ToSchema;
 
 use super::routing::RouteSchema;
+use super::routing_dead_letters::parse_event;
 use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
@@ -247,19 +248,9 @@ impl Trial {
 async fn read_event(hub: &HubClient, name: &str) -> Result<Message, ApiError> {
     let place = match name.eq_ignore_ascii_case("latest") {
         true => latest_event(hub).await?,
-        false => {
-            let parsed = name.split_once('-').and_then(|(partition, sequence)| {
-                Some((
-                    PartitionId(partition.parse().ok()?),
-                    SequenceNumber(sequence.parse().ok()?),
-                ))
-            });
-            Some(parsed.ok_or_else(|| {
-                ApiError::invalid(
-                    "`event` is latest, or partition and sequence number as in 2-1041",
-                )
-            })?)
-        }
+        false => Some(parse_event(name).ok_or_else(|| {
+            ApiError::invalid("`event` is latest, or partition and sequence number as in 2-1041")
+        })?),
     };
     let absent = || ApiError::new(Code::NOT_FOUND, format!("the stream has no event {name}"));
     let (partition, sequence) = place

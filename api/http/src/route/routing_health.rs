@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use roost_actors::{EndpointHealth, LaneReport};
 use roost_model::Timestamp;
-use roost_model::routing::{EndpointKind, FailureKind, Health};
+use roost_model::routing::{EndpointKind, FailureKind, Health, SetAside};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -68,7 +68,7 @@ struct LaneDocument {
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = SetAsideMessage)]
-struct SetAsideDocument {
+pub(super) struct SetAsideDocument {
     /// `{partition}-{sequence}`
     event: String,
     time: String,
@@ -118,11 +118,10 @@ impl From<EndpointHealth> for HealthDocument {
 impl LaneDocument {
     fn new((partition, lane): (usize, LaneReport)) -> Self {
         let record = lane.record;
-        let set_aside = record.set_aside.into_iter().map(|one| SetAsideDocument {
-            event: format!("{partition}-{}", one.sequence),
-            time: one.at.to_iso(),
-            reason: one.reason,
-        });
+        let set_aside = record
+            .set_aside
+            .into_iter()
+            .map(|one| SetAsideDocument::new(partition, one));
         Self {
             partition,
             next_sequence_number: record.next.get(),
@@ -132,6 +131,16 @@ impl LaneDocument {
             lost_count: record.lost_count,
             set_aside_count: record.set_aside_count,
             set_aside: set_aside.collect(),
+        }
+    }
+}
+
+impl SetAsideDocument {
+    pub(super) fn new(partition: usize, letter: SetAside) -> Self {
+        Self {
+            event: format!("{partition}-{}", letter.sequence),
+            time: letter.at.to_iso(),
+            reason: letter.reason,
         }
     }
 }

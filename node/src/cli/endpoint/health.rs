@@ -179,6 +179,13 @@ fn print_lanes(endpoint: &Value) {
     if lanes(endpoint).next().is_some() {
         tell!("\n{table}");
     }
+    let name = text_of(endpoint, "endpointId");
+    if let Some(lane) = lanes(endpoint).find(|lane| lane["failingSince"].is_string()) {
+        let event = format!("{}-{}", lane["partition"], lane["nextSequenceNumber"]);
+        say!(
+            "\nIf one message is the cause, it is the next event of its partition: roost endpoint skip {name} --event {event}"
+        );
+    }
     let mut set_aside: Vec<_> = lanes(endpoint)
         .filter_map(|lane| lane["setAside"].as_array())
         .flatten()
@@ -191,7 +198,8 @@ fn print_lanes(endpoint: &Value) {
     if let Some(last) = set_aside.last() {
         tell!("\n{table}");
         say!(
-            "\nThey are still in the stream: roost route test --event {}",
+            "\nThey are still in the stream: roost route test --event {}\n\
+             All of them: roost endpoint dead-letters {name}, roost endpoint resend {name}",
             text_of(last, "event")
         );
     }

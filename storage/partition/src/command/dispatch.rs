@@ -40,6 +40,7 @@ impl Command {
                 .map(|updated| Outcome::Updated(Box::new(updated))),
             Self::Renew(op) => op.apply(context).map(Outcome::Renewed),
             Self::SaveLane(op) => op.apply(context).map(|()| Outcome::LaneSaved),
+            Self::SaveLaneDeadLetters(op) => op.apply(context).map(|()| Outcome::LaneSaved),
             Self::DeleteLane(op) => op.apply(context).map(|()| Outcome::LaneSaved),
             Self::BuildIndex(op) => op.apply(context).map(Outcome::IndexStep),
         };

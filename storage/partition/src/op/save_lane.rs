@@ -1,10 +1,14 @@
-//! Remembers how far an endpoint has come, or forgets it. Both commands are known since level 5.
+//! Remembers how far an endpoint has come, and its dead letters; or forgets both.
 
-use roost_model::routing::LaneId;
+use roost_model::SequenceNumber;
+use roost_model::routing::{LaneId, SetAside};
 
 use crate::context::{Context, Stop};
 use crate::table::PARTITION;
 use crate::table::lane::{self, StoredLane};
+
+/// Beside one for each new dead letter, a save deletes this many whose events retention has taken.
+const EXPIRED_PER_SAVE: usize = 1000;
 
 /// Never refused. A record that is behind the stored one changes nothing, so that a late one cannot undo a seal.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -13,6 +17,46 @@ pub struct SaveLane(pub StoredLane);
 /// Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeleteLane(pub LaneId);
+
+/// Never refused.
+#[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct SaveLaneDeadLetters {
+    pub lane: LaneId,
+    /// New ones, and those with a new reason.
+    pub added: Vec<SetAside>,
+    /// Those that the endpoint has taken after all.
+    pub removed: Vec<SequenceNumber>,
+}
+
+impl SaveLaneDeadLetters {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
+        let tail = |sequence| lane::dead_letter_tail(self.lane, sequence);
+        let (from, to) = (tail(SequenceNumber::FIRST), tail(context.row.begin));
+        let expired = context
+            .tx
+            .rows(PARTITION, &from, &to)
+            .take(self.added.len() + EXPIRED_PER_SAVE);
+        for (expired, _) in expired.collect::<Result<Vec<_>, _>>()? {
+            context.tx.delete(PARTITION, &expired);
+        }
+        for letter in &self.added {
+            context.tx.put(
+                PARTITION,
+                &tail(letter.sequence),
+                lane::encode_dead_letter(letter),
+            );
+        }
+        for sequence in &self.removed {
+            context.tx.delete(PARTITION, &tail(*sequence));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn size_hint(&self) -> usize {
+        let reasons = self.added.iter().map(|one| one.reason.len());
+        reasons.sum::<usize>() + 16 * (self.added.len() + self.removed.len())
+    }
+}
 
 impl SaveLane {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
@@ -35,6 +79,9 @@ impl SaveLane {
 impl DeleteLane {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
         context.tx.delete(PARTITION, &lane::tail(self.0));
+        let [from, to] =
+            [0, u64::MAX].map(|number| lane::dead_letter_tail(self.0, SequenceNumber(number)));
+        context.tx.delete_range_unread(PARTITION, &from, &to);
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
-//! Rows of lanes: how far each endpoint of the hub's routes has come in this partition.
+//! Rows of lanes: how far each endpoint of the hub's routes has come in this partition, and its dead letters.
 
-use roost_model::routing::{LaneId, LaneRecord};
-use roost_model::{ETag, codec};
+use roost_model::routing::{LaneId, LaneRecord, SetAside};
+use roost_model::{ETag, SequenceNumber, codec};
 
 use super::PARTITION;
 use super::rows::Rows;
@@ -9,6 +9,7 @@ use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
 const TAG: u8 = 3;
+const DEAD_LETTER_TAG: u8 = 4;
 
 /// A lane as it was last saved.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -23,6 +24,23 @@ pub(crate) fn tail(id: LaneId) -> [u8; 9] {
     let mut tail = [TAG; 9];
     tail[1..].copy_from_slice(&id.0.to_be_bytes());
     tail
+}
+
+pub(crate) fn dead_letter_tail(id: LaneId, sequence: SequenceNumber) -> [u8; 17] {
+    let mut tail = [DEAD_LETTER_TAG; 17];
+    tail[1..9].copy_from_slice(&id.0.to_be_bytes());
+    tail[9..].copy_from_slice(&sequence.get().to_be_bytes());
+    tail
+}
+
+pub(crate) fn encode_dead_letter(letter: &SetAside) -> Vec<u8> {
+    codec::encode(VERSION, letter)
+}
+
+pub(crate) fn decode_dead_letter(bytes: &[u8]) -> Result<SetAside, PartitionError> {
+    codec::decode(VERSION, bytes)
+        .map(|(_, letter)| letter)
+        .map_err(|error| PartitionError::row("partition", error))
 }
 
 impl StoredLane {

@@ -1,10 +1,10 @@
 //! The rows of lanes.
 
-use roost_model::routing::{LaneId, LaneRecord, Seal};
+use roost_model::routing::{LaneId, LaneRecord, Seal, SetAside};
 use roost_model::{ETag, SequenceNumber, Timestamp};
 
 use super::support::Replica;
-use crate::{DeleteLane, SaveLane, StoredLane};
+use crate::{DeleteLane, SaveLane, SaveLaneDeadLetters, StoredLane};
 
 fn lane(id: u64, next: u64, sealed_up_to: Option<u64>) -> StoredLane {
     let seal = sealed_up_to.map(|end| Seal {
@@ -40,4 +40,36 @@ fn a_late_save_takes_back_neither_a_place_nor_a_seal() {
     replica.run(SaveLane(lane(2, 0, None)));
     replica.run(DeleteLane(LaneId(1)));
     assert_eq!(replica.reader().lanes().unwrap(), [lane(2, 0, None)]);
+}
+
+#[test]
+fn dead_letters_stay_until_they_are_removed_or_their_lane_is() {
+    let mut replica = Replica::new();
+    let letter = |number| SetAside {
+        sequence: SequenceNumber(number),
+        at: Timestamp(1),
+        reason: "no".into(),
+    };
+    let save = |id, added: &[u64], removed: &[u64]| SaveLaneDeadLetters {
+        lane: LaneId(id),
+        added: added.iter().copied().map(letter).collect(),
+        removed: removed.iter().copied().map(SequenceNumber).collect(),
+    };
+    let listed = |replica: &Replica, id, from| {
+        let range = SequenceNumber(from)..SequenceNumber(u64::MAX);
+        replica
+            .reader()
+            .lane_dead_letters(LaneId(id), range, 2)
+            .unwrap()
+    };
+    replica.run(save(1, &[3, 4, 5, 300], &[]));
+    replica.run(save(2, &[4], &[]));
+    replica.run(save(1, &[], &[4]));
+    assert_eq!(listed(&replica, 1, 0), [3, 5].map(letter));
+    assert_eq!(listed(&replica, 1, 6), [letter(300)]);
+    replica.run(DeleteLane(LaneId(1)));
+    assert_eq!(
+        (listed(&replica, 1, 0), listed(&replica, 2, 0)),
+        (vec![], vec![letter(4)])
+    );
 }

@@ -87,6 +87,9 @@ PATCH  /admin/hub                                                      O
 GET    /admin/routing                                                  O
 PUT    /admin/routing                                                  O
 GET    /admin/routing/health                                           O
+POST   /admin/routing/endpoints/{name}/skip                            O
+GET    /admin/routing/endpoints/{name}/deadLetters                     O
+POST   /admin/routing/endpoints/{name}/deadLetters/resend              O
 POST   /admin/routing/routes/$testnew                                  O
 POST   /admin/routing/routes/$testall                                  O
 GET    /admin/policies                                                 O

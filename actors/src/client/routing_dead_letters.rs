@@ -1,0 +1,96 @@
+//! The dead letters of a route's endpoint: making one, listing them, and sending them again.
+
+use futures::future::try_join_all;
+use roost_model::routing::{LaneId, SetAside};
+use roost_model::{ErrorCode, Level, PartitionId, SequenceNumber};
+
+use super::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::routing::{ListLaneDeadLetters, ResendLaneDeadLetters, SkipEvent};
+
+impl HubClient {
+    /// Dead-letters an event that waits for an endpoint, which then goes on with the next one.
+    ///
+    /// # Errors
+    /// 400004 without such an endpoint or waiting event, 409000 before the cluster's upgrade is finished, 503001 when
+    /// the partition has no leader.
+    pub async fn skip_routed_event(
+        &self,
+        endpoint: &str,
+        partition: PartitionId,
+        sequence: SequenceNumber,
+    ) -> Result<(), HubError> {
+        let lane = self.lane_of(endpoint, Some(partition)).await?;
+        self.ask(partition, SkipEvent { lane, sequence }).await
+    }
+
+    /// The next page of an endpoint's dead letters from an event on, all of one partition. None after the last.
+    ///
+    /// # Errors
+    /// As [`HubClient::skip_routed_event`].
+    pub async fn routed_dead_letters(
+        &self,
+        endpoint: &str,
+        (first, mut from): (PartitionId, SequenceNumber),
+    ) -> Result<Option<(PartitionId, Vec<SetAside>)>, HubError> {
+        let lane = self.lane_of(endpoint, Some(first)).await?;
+        for partition in self
+            .all_partitions()
+            .filter(|partition| *partition >= first)
+        {
+            let page = self
+                .ask(partition, ListLaneDeadLetters { lane, from })
+                .await?;
+            if !page.is_empty() {
+                return Ok(Some((partition, page)));
+            }
+            from = SequenceNumber::FIRST;
+        }
+        Ok(None)
+    }
+
+    /// Has one dead letter sent again, or all. Each leaves the list when the endpoint has taken it. Gives whether
+    /// there is any.
+    ///
+    /// # Errors
+    /// As [`HubClient::skip_routed_event`].
+    pub async fn resend_routed_dead_letters(
+        &self,
+        endpoint: &str,
+        event: Option<(PartitionId, SequenceNumber)>,
+    ) -> Result<bool, HubError> {
+        let (partition, only) = event.unzip();
+        let lane = self.lane_of(endpoint, partition).await?;
+        let partitions = self
+            .all_partitions()
+            .filter(|one| partition.is_none_or(|wanted| wanted == *one));
+        let asked =
+            partitions.map(|partition| self.ask(partition, ResendLaneDeadLetters { lane, only }));
+        Ok(try_join_all(asked).await?.contains(&true))
+    }
+
+    async fn lane_of(
+        &self,
+        endpoint: &str,
+        partition: Option<PartitionId>,
+    ) -> Result<LaneId, HubError> {
+        let absent = |reason: String| HubError::new(ErrorCode::ArgumentInvalid, reason);
+        if let Some(partition) =
+            partition.filter(|partition| partition.get() >= self.partition_count())
+        {
+            return Err(absent(format!("the hub has no partition {partition}")));
+        }
+        let routing = self.routing();
+        let found = routing
+            .routed_endpoints()
+            .find(|(.., one)| one.name.eq_ignore_ascii_case(endpoint));
+        let (start, ..) = found.ok_or_else(|| {
+            absent(format!(
+                "no enabled route leads to an endpoint {endpoint:.64}"
+            ))
+        })?;
+        let upgraded = self.context.cluster.require_level(Level::DOCUMENTS).await;
+        upgraded.map_err(|error| HubError::new(ErrorCode::GenericConflict, error.to_string()))?;
+        Ok(start.id)
+    }
+}

@@ -1,0 +1,154 @@
+//! The dead letters of lanes: a row for each since level 6, beside the latest ones in the lane's record.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use roost_model::routing::{LaneId, SetAside};
+use roost_model::{ErrorCode, Level, SequenceNumber};
+use roost_partition::{SaveLane, SaveLaneDeadLetters, StoredLane};
+
+use super::read;
+use crate::leader::{Leadership, ServeAtLeader};
+use crate::wire::error::Refused;
+use crate::wire::request::Answer;
+use crate::wire::routing::{ListLaneDeadLetters, ResendLaneDeadLetters, SkipEvent};
+
+/// Dead letters in one command, and in one page of a list.
+const PAGE: usize = 500;
+/// Requests to resend that wait for a lane.
+const MAX_RESENDS: usize = 1000;
+const END: SequenceNumber = SequenceNumber(u64::MAX);
+
+/// Proposes the changes of dead letters that were made before the call.
+pub(super) async fn save(leadership: &Leadership) -> Result<(), Refused> {
+    let table = &leadership.state.lanes;
+    let _in_order = table.saving.lock().await;
+    if leadership.context.meta.borrow().level < Level::DOCUMENTS {
+        table.unsaved.lock().clear();
+    }
+    let changes: Vec<_> = table.unsaved.lock().clone().into_iter().collect();
+    let of_one_lane = changes.chunk_by(|((one, _), _), ((other, _), _)| one == other);
+    let pages: Vec<_> = of_one_lane
+        .flat_map(|changes| changes.chunks(PAGE))
+        .collect();
+    for page in pages {
+        let command = SaveLaneDeadLetters {
+            lane: page[0].0.0,
+            added: page
+                .iter()
+                .filter_map(|(_, letter)| letter.clone())
+                .collect(),
+            removed: page
+                .iter()
+                .filter(|(_, letter)| letter.is_none())
+                .map(|((_, sequence), _)| *sequence)
+                .collect(),
+        };
+        leadership.propose(command).await?;
+        let mut unsaved = table.unsaved.lock();
+        for (key, saved) in page {
+            if unsaved.get(key) == Some(saved) {
+                unsaved.remove(key);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The first page of a lane's dead letters in a range.
+pub(super) async fn list(
+    leadership: &Leadership,
+    lane: LaneId,
+    range: Range<SequenceNumber>,
+) -> Result<Vec<SetAside>, Refused> {
+    save(leadership).await?;
+    let kept = range.start.max(leadership.reader().bounds().begin)..range.end;
+    let rows = read(leadership, move |reader| {
+        reader.lane_dead_letters(lane, range, PAGE)
+    })
+    .await;
+    let rows = rows.map_err(|failure| Refused::rejected(ErrorCode::ServerError, failure.reason))?;
+    // Those from before level 6 have no rows.
+    let latest = leadership
+        .state
+        .lanes
+        .inspect(lane, |record| record.set_aside.clone());
+    let all = latest
+        .into_iter()
+        .filter(|letter| kept.contains(&letter.sequence))
+        .chain(rows);
+    let all: BTreeMap<_, _> = all.map(|letter| (letter.sequence, letter)).collect();
+    Ok(all.into_values().take(PAGE).collect())
+}
+
+/// The lane as this leader has it. One that has not started yet is asked for again.
+async fn running(leadership: &Leadership, id: LaneId) -> Result<StoredLane, Refused> {
+    leadership.barrier().await?;
+    let all = leadership.state.lanes.all();
+    all.into_iter()
+        .find(|lane| lane.id == id)
+        .ok_or(Refused::Unknown)
+}
+
+impl ServeAtLeader for SkipEvent {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let (table, record) = (
+            &leadership.state.lanes,
+            running(leadership, self.lane).await?.record,
+        );
+        if !record
+            .set_aside
+            .iter()
+            .any(|letter| letter.sequence == self.sequence)
+        {
+            if !(record.next..leadership.reader().bounds().next).contains(&self.sequence) {
+                let (partition, sequence, next) =
+                    (leadership.partition(), self.sequence, record.next);
+                let reason = format!(
+                    "event {partition}-{sequence} does not wait for the endpoint, which is at {partition}-{next}"
+                );
+                return Err(Refused::rejected(ErrorCode::ArgumentInvalid, reason));
+            }
+            table.add_dead_letter(
+                self.lane,
+                self.sequence,
+                "skipped by the hub's owner".into(),
+                leadership.now(),
+            );
+        }
+        table.control(self.lane).wake.notify_one();
+        let lane = running(leadership, self.lane).await?;
+        save(leadership).await?;
+        leadership.propose(SaveLane(lane)).await
+    }
+}
+
+impl ServeAtLeader for ListLaneDeadLetters {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        running(leadership, self.lane).await?;
+        list(leadership, self.lane, self.from..END).await
+    }
+}
+
+impl ServeAtLeader for ResendLaneDeadLetters {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let cursor = running(leadership, self.lane).await?.record.next;
+        let range = match self.only {
+            Some(sequence) if sequence < cursor => sequence..sequence.next(),
+            Some(_) => return Ok(false),
+            None => SequenceNumber::FIRST..cursor,
+        };
+        if list(leadership, self.lane, range.clone()).await?.is_empty() {
+            return Ok(false);
+        }
+        let control = leadership.state.lanes.control(self.lane);
+        let mut ranges = control.resend.lock();
+        if ranges.len() >= MAX_RESENDS {
+            let reason = format!("{MAX_RESENDS} requests to resend wait for the endpoint already");
+            return Err(Refused::rejected(ErrorCode::GenericConflict, reason));
+        }
+        ranges.push(range);
+        control.wake.notify_one();
+        Ok(true)
+    }
+}

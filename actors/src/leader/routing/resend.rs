@@ -1,0 +1,117 @@
+//! Sends a lane's dead letters again, by the routes and enrichments of now. One that fails again stays a dead letter.
+
+use std::collections::BTreeSet;
+
+use roost_model::routing::{Failure, FailureKind, FileSettings, RoutedMessage, Seal};
+
+use super::dead_letters;
+use super::lane::{Lane, within};
+
+/// After so many messages have failed in a row, the endpoint is taken to be down and the request is dropped.
+const MAX_FAILURES_IN_A_ROW: usize = 10;
+
+impl Lane {
+    /// Sends the dead letters of one page of events, if any are asked for.
+    pub(super) async fn resend(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
+        let Some(range) = self.control.resend.lock().first().cloned() else {
+            return Ok(());
+        };
+        let listed = dead_letters::list(&self.leadership, self.id, range.clone()).await;
+        let listed = listed.map_err(|_| {
+            Failure::new(
+                FailureKind::InternalError,
+                "the dead letters cannot be read at the moment",
+            )
+        })?;
+        let listed: BTreeSet<_> = listed.iter().map(|letter| letter.sequence).collect();
+        let mut done_to = range.end;
+        if let Some((first, last)) = listed.first().zip(listed.last()) {
+            self.settled = self.settled.split_off(&self.place());
+            let mut page = self
+                .select_among(*first..last.next(), |sequence| listed.contains(&sequence))
+                .await?;
+            let goes_on = match files {
+                Some(settings) => {
+                    page.messages.retain(|message| self.admit(message));
+                    self.resend_as_file(&page.messages, settings)
+                        .await
+                        .map(|()| true)?
+                }
+                None => self.resend_each(page.messages).await?,
+            };
+            if goes_on {
+                done_to = page.covers.end.max(first.next());
+            }
+        }
+        let mut ranges = self.control.resend.lock();
+        ranges[0].start = done_to;
+        ranges.retain(|range| !range.is_empty());
+        Ok(())
+    }
+
+    /// False if the endpoint takes nothing. Throttling is an error, after which the lane comes here again.
+    async fn resend_each(&mut self, mut pending: Vec<RoutedMessage>) -> Result<bool, Failure> {
+        let mut failures = 0;
+        while !pending.is_empty() && failures < MAX_FAILURES_IN_A_ROW {
+            let is_alone = pending.len().min(self.window.size()) == 1;
+            let sent = self.send_batch(&mut pending).await;
+            for sequence in &sent.accepted {
+                self.leadership
+                    .state
+                    .lanes
+                    .remove_dead_letter(self.id, *sequence);
+                failures = 0;
+            }
+            self.note_delivered(sent.accepted.len() as u64);
+            for (message, reason) in &sent.refused {
+                self.dead_letter(message, reason);
+            }
+            match sent.failure {
+                Some(failure) if failure.kind == FailureKind::Throttled => return Err(failure),
+                Some(failure) if is_alone => {
+                    self.dead_letter(&pending.remove(0), &failure.reason);
+                    failures += 1;
+                }
+                _ => {}
+            }
+        }
+        Ok(pending.is_empty())
+    }
+
+    async fn resend_as_file(
+        &mut self,
+        messages: &[RoutedMessage],
+        settings: &FileSettings,
+    ) -> Result<(), Failure> {
+        let Some(first) = messages.first() else {
+            return Ok(());
+        };
+        let seal = Seal {
+            first: first.sequence,
+            first_enqueued_at: first.enqueued_at,
+            end: first.sequence.next(),
+        };
+        let to = &mut self.destination;
+        to.file_name = settings.file_name(to.hub.short(), to.partition, &seal);
+        loop {
+            self.send(messages).await?;
+            let Some(mut sink) = self.sink.take() else {
+                return Ok(());
+            };
+            match within(self.timeout(), sink.finish()).await {
+                Ok(()) => break,
+                Err(failure) => {
+                    self.destination.file_name = sink.other_name().ok_or(failure)?.to_owned()
+                }
+            }
+        }
+        for message in messages {
+            self.leadership
+                .state
+                .lanes
+                .remove_dead_letter(self.id, message.sequence);
+        }
+        self.note_delivered(messages.len() as u64);
+        Ok(())
+    }
+}

@@ -1,0 +1,112 @@
+//! `/admin/routing/endpoints/{name}/…`: the events that an endpoint has not taken, and what its owner does about them.
+
+use roost_model::{PartitionId, SequenceNumber};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::routing_health::SetAsideDocument;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::respond::{self, Answer};
+
+#[derive(Default, Serialize, ToSchema)]
+#[schema(as = EndpointDeadLetters)]
+struct DeadLetterPage {
+    /// Up to 500, by partition and sequence number.
+    value: Vec<SetAsideDocument>,
+    /// `from` for the next page; null after the last.
+    next: Option<String>,
+}
+
+/// Dead-letters an event that waits for an endpoint, which then goes on with the next one. Roost's own.
+#[utoipa::path(post, path = "/admin/routing/endpoints/{name}/skip", tag = "admin", operation_id = "skipRoutedEvent",
+    params(("name" = String, Path, description = "The endpoint"),
+        ("event" = String, Query, description = "Partition and sequence number, as in 2-1041")),
+    responses(
+        (status = 204, description = "The event is a dead letter"), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn skip(call: Call) -> Answer {
+    let (partition, sequence) =
+        event(&call, "event")?.ok_or_else(|| ApiError::missing("`event` is missing"))?;
+    Record::set_details(&call.request, &format!("{partition}-{sequence}"));
+    call.hub()
+        .skip_routed_event(call.params.get("name"), partition, sequence)
+        .await?;
+    respond::nothing()
+}
+
+/// Lists an endpoint's dead letters whose events retention still keeps. Roost's own.
+#[utoipa::path(get, path = "/admin/routing/endpoints/{name}/deadLetters", tag = "admin", operation_id = "listEndpointDeadLetters",
+    params(("name" = String, Path, description = "The endpoint"),
+        ("from" = Option<String>, Query, description = "`next` of the page before")),
+    responses(
+        (status = 200, body = DeadLetterPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let from = event(&call, "from")?.unwrap_or((PartitionId(0), SequenceNumber::FIRST));
+    let Some((partition, page)) = call
+        .hub()
+        .routed_dead_letters(call.params.get("name"), from)
+        .await?
+    else {
+        return respond::document(&DeadLetterPage::default());
+    };
+    respond::document(&DeadLetterPage {
+        next: page
+            .last()
+            .map(|last| format!("{partition}-{}", last.sequence.next())),
+        value: page
+            .into_iter()
+            .map(|letter| SetAsideDocument::new(partition.get().into(), letter))
+            .collect(),
+    })
+}
+
+/// Has an endpoint's dead letters sent again. Each leaves the list when the endpoint has taken it. Roost's own.
+#[utoipa::path(post, path = "/admin/routing/endpoints/{name}/deadLetters/resend", tag = "admin", operation_id = "resendEndpointDeadLetters",
+    params(("name" = String, Path, description = "The endpoint"),
+        ("event" = Option<String>, Query, description = "One of them, as in 2-1041; all if absent")),
+    responses(
+        (status = 204, description = "They are being sent"), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, description = "There is no such dead letter", body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn resend(call: Call) -> Answer {
+    let (name, event) = (call.params.get("name"), event(&call, "event")?);
+    if call.hub().resend_routed_dead_letters(name, event).await? {
+        return respond::nothing();
+    }
+    let which = event.map_or_else(String::new, |(partition, sequence)| {
+        format!(" {partition}-{sequence}")
+    });
+    Err(ApiError::new(
+        Code::NOT_FOUND,
+        format!("the endpoint {name:.64} has no dead letter{which}"),
+    ))
+}
+
+fn event(
+    call: &Call,
+    parameter: &'static str,
+) -> Result<Option<(PartitionId, SequenceNumber)>, ApiError> {
+    let invalid = || {
+        ApiError::invalid(format!(
+            "invalid `{parameter}`: expected partition and sequence number, as in 2-1041"
+        ))
+    };
+    let given = call.query.get(parameter)?;
+    given
+        .map(|text| parse_event(text).ok_or_else(invalid))
+        .transpose()
+}
+
+/// `{partition}-{sequence}`
+pub(super) fn parse_event(text: &str) -> Option<(PartitionId, SequenceNumber)> {
+    let (partition, sequence) = text.split_once('-')?;
+    Some((
+        PartitionId(partition.parse().ok()?),
+        SequenceNumber(sequence.parse().ok()?),
+    ))
+}
