@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use roost_actors::sink::Connector;
 use roost_actors::{ActorSystem, Hubs, Timings};
 use roost_cluster::{
     Cluster, ClusterSettings, NewUnit, PartitionHandle, Storage, StorageConfig, blocking,
@@ -65,6 +66,8 @@ pub(super) struct NodePlan {
     pub unit: NewUnit,
     pub hub: HubName,
     pub timings: Timings,
+    /// Opens the endpoints of routes, in worlds that have some.
+    pub connector: Option<Arc<dyn Connector>>,
 }
 
 /// The interfaces that a running node offers to its clients. Cheap to clone.
@@ -107,6 +110,12 @@ impl fmt::Display for Standstill {
 // === impl SimNode ===
 
 impl SimNode {
+    /// Has the node deliver routes from its next start on.
+    #[cfg(test)]
+    pub(super) fn connect_to(&mut self, endpoint: Arc<dyn Connector>) {
+        self.plan.connector = Some(endpoint);
+    }
+
     pub(super) fn new(
         plan: NodePlan,
         folder: PathBuf,
@@ -417,7 +426,7 @@ async fn start(
     let transport = Arc::new(network.bind(node));
     let cluster =
         Cluster::launch_on(storage, plan.config, transport, Arc::new(clock), plan.unit).await?;
-    let hubs = Hubs::start(cluster, plan.timings, None);
+    let hubs = Hubs::start(cluster, plan.timings, plan.connector);
     let system = hubs.first();
     let edge = Edge::for_hubs(&hubs, plan.hub);
     let offered = Services {

@@ -53,6 +53,7 @@ pub(super) fn draw(seed: u64, node_id: u64, founders: &[u64]) -> anyhow::Result<
     let hub = HubName::parse(HUB)?;
     let unused = PathBuf::new;
     Ok(NodePlan {
+        connector: None,
         config: ClusterSettings {
             name: "sim".to_owned(),
             node_id,

@@ -10,6 +10,7 @@ mod moves;
 mod queries;
 mod refusals;
 mod returning;
+mod routes;
 mod settings;
 
 use std::path::PathBuf;

@@ -1,0 +1,171 @@
+//! A route to an endpoint that misbehaves, while leaders die.
+
+mod endpoint;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use roost_model::routing::Health;
+use roost_model::{Event, Precondition, SequenceNumber};
+use serde_json::json;
+
+use super::*;
+use crate::sim::random::Random;
+use endpoint::{Behaviour, SimEndpoint, is_invalid};
+
+/// Longer than a lane's timeout and its longest backoff together.
+const RECOVERY: Duration = Duration::from_secs(120);
+
+/// One device, at a node that does not lead its partition, and one route for all of its messages.
+struct Story {
+    world: World,
+    endpoint: SimEndpoint,
+    leader: NodeId,
+    edge: NodeId,
+    session: Arc<Session>,
+}
+
+impl Story {
+    fn begin(seed: u64, name: &str) -> Self {
+        let mut world = unstarted((1..=NODES).collect(), Conditions::usual(), seed, name);
+        let endpoint = SimEndpoint::default();
+        for node in world.nodes.values_mut() {
+            node.connect_to(Arc::new(endpoint.clone()));
+        }
+        let mut world = started(world);
+        let mut workload = Workload::new(seed, FIRST_UNIT, world.history().clone(), false);
+        assert!(
+            world
+                .run_until(LIMIT, |world| workload.set_up(world))
+                .unwrap()
+        );
+        pass(&mut world, 10_000);
+        let (leader, edge) = leader_and_edge(&world);
+        let session = workload.attach(&world.nodes[&edge], 0);
+        assert!(
+            world
+                .run_until(LIMIT, |_| session.lock().is_some())
+                .unwrap()
+        );
+        let session = Arc::new(session.lock().take().unwrap());
+        let mut story = Self {
+            world,
+            endpoint,
+            leader,
+            edge,
+            session,
+        };
+        let routing = json!({"endpoints": {"http": [{"name": "e", "url": "http://e"}]}, "routes": [{"name": "r", "endpointNames": ["e"]}]});
+        let (hub, routing) = (story.hub(), serde_json::from_value(routing).unwrap());
+        story.run(async move { hub.set_routing(routing, Precondition::None).await.unwrap() });
+        story
+    }
+
+    fn hub(&self) -> roost_actors::HubClient {
+        self.world.nodes[&self.edge]
+            .services()
+            .unwrap()
+            .system
+            .hub()
+    }
+
+    fn run<T: Send + 'static>(&mut self, task: impl Future<Output = T> + Send + 'static) -> T {
+        let result = done(&self.world.nodes[&self.edge], task);
+        assert!(
+            self.world
+                .run_until(LIMIT, |_| result.lock().is_some())
+                .unwrap()
+        );
+        result.lock().take().unwrap()
+    }
+
+    fn send(&mut self, numbers: Range<u64>) {
+        let session = Arc::clone(&self.session);
+        self.run(async move {
+            for number in numbers {
+                let event = Event {
+                    body: number.to_string().into(),
+                    ..Event::default()
+                };
+                session.send(event).await.unwrap().await.unwrap();
+            }
+        });
+    }
+
+    /// The endpoint's health, its backlog and its dead letters.
+    fn state(&mut self) -> (Health, u64, usize) {
+        let hub = self.hub();
+        self.run(async move {
+            let health = hub.routing_health().await.unwrap().remove(0);
+            let dead = hub
+                .routed_dead_letters("e", (PartitionId(0), SequenceNumber::FIRST))
+                .await
+                .unwrap();
+            let backlog = health.lanes.iter().map(|lane| lane.backlog).sum();
+            (
+                health.health,
+                backlog,
+                dead.map_or(0, |(_, page)| page.len()),
+            )
+        })
+    }
+
+    /// Mends the endpoint, waits for the backlog, and gives what the endpoint has taken.
+    fn recover(&mut self, sent: u64) -> Vec<u64> {
+        *self.endpoint.behaviour.lock() = Behaviour::Works;
+        let taken = Arc::clone(&self.endpoint.taken);
+        assert!(
+            self.world
+                .run_until(RECOVERY, |_| taken.lock().contains(&(sent - 1)))
+                .unwrap()
+        );
+        pass(&mut self.world, 2_000);
+        let invalid = (0..sent).filter(|number| is_invalid(*number)).count();
+        assert_eq!(self.state(), (Health::Degraded, 0, invalid));
+        taken.lock().clone()
+    }
+}
+
+fn valid(sent: u64) -> Vec<u64> {
+    (0..sent).filter(|number| !is_invalid(*number)).collect()
+}
+
+#[test]
+fn messages_wait_for_an_endpoint_that_refuses_all_and_then_arrive_once_and_in_order() {
+    let _in_place = InPlace::enter();
+    let mut story = Story::begin(1, "refusing");
+    story.send(0..4);
+    pass(&mut story.world, 1_000);
+    *story.endpoint.behaviour.lock() = Behaviour::RefusesAll;
+    story.send(4..250);
+    pass(&mut story.world, 20_000);
+    assert_eq!(story.state(), (Health::Unhealthy, 246, 0));
+    assert_eq!(story.recover(250), valid(250));
+}
+
+#[test]
+fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_leader() {
+    let _in_place = InPlace::enter();
+    for seed in 1..=3 {
+        let (mut story, mut random) = (Story::begin(seed, "routes"), Random::new(seed, "endpoint"));
+        for round in 0..10 {
+            let all = [
+                Behaviour::Works,
+                Behaviour::Down,
+                Behaviour::Silent,
+                Behaviour::Throttles,
+                Behaviour::Throttles,
+            ];
+            *story.endpoint.behaviour.lock() = *random.pick(&all);
+            story.send(round * 20..round * 20 + 20);
+            pass(&mut story.world, random.between(100, 3_000));
+            if round == 3 + seed {
+                story.world.crash(story.leader, Loss::Unsynced).unwrap();
+                story.world.start(story.leader).unwrap();
+            }
+        }
+        let (mut taken, mut seen) = (story.recover(200), BTreeSet::new());
+        taken.retain(|number| seen.insert(*number));
+        assert_eq!(taken, valid(200), "seed {seed}");
+    }
+}
