@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! settings (dev.toml) ─► ports free? ─► certificates, policies, node-{i}.toml
-//!                                              │
-//!      dev.json, summary ◄── /readyz of each ◄─┴─ one process per node
+//!                                                          │
+//!      dev.json, summary ◄── devices ◄── /readyz of each ◄─┴─ one process per node
 //!            │
 //!       supervise: report deaths and returns ── SIGINT/SIGTERM ──► stop all
 //! ```
@@ -15,21 +15,28 @@ mod error;
 mod files;
 mod manifest;
 mod nodes;
+mod policies;
 mod ports;
 mod process;
 mod ready;
+mod rollback;
 mod rsa;
 mod settings;
 mod summary;
 mod supervise;
 
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+
+use roost_model::{HubName, SymmetricKey};
 
 use crate::output::note;
 use crate::signals::Signals;
 
+use files::Prepared;
+use nodes::DevNode;
+use rollback::Rollback;
 use settings::{Settings, Wanted};
 use summary::Summary;
 use supervise::Supervisor;
@@ -52,14 +59,22 @@ pub(crate) struct Options {
     pub(crate) hub: Option<String>,
     pub(crate) partitions: Option<u16>,
     pub(crate) first_address: Option<Ipv4Addr>,
+    pub(crate) hostname: Option<HubName>,
+    /// The primary key of every policy.
+    pub(crate) key: Option<SymmetricKey>,
+    /// A further address at which the first node takes clients. Later runs do not remember it.
+    pub(crate) listen: Option<Ipv4Addr>,
     pub(crate) until_stdin_closes: bool,
 }
 
-/// Runs the cluster until it is told to stop.
+/// Runs the cluster until it is told to stop. `populate` runs once the nodes serve, before `dev.json` is written.
 ///
 /// # Errors
 /// The cluster cannot be started; what was started is stopped again.
-pub(crate) async fn run(options: Options) -> Result<(), DevError> {
+pub(crate) async fn run(
+    options: Options,
+    populate: impl AsyncFnOnce(&Manifest) -> Result<(), DevError>,
+) -> Result<(), DevError> {
     let started = Instant::now();
     let mut signals = Signals::listen().map_err(DevError::Signals)?;
     if options.until_stdin_closes {
@@ -69,61 +84,86 @@ pub(crate) async fn run(options: Options) -> Result<(), DevError> {
         path: options.directory.clone(),
         source,
     })?;
+    let (settings, nodes) = plan(&directory, &options)?;
     if options.fresh {
-        ports::check_no_node_runs(&directory)?;
         settings::wipe(&directory)?;
     }
-    let settings = Settings::load_or_default(
-        &directory,
-        Wanted {
-            nodes: options.nodes,
-            hub: options.hub,
-            partitions: options.partitions,
-            first_address: options.first_address,
-        },
-    )?;
-    let nodes = nodes::plan(&directory, &settings)?;
-    ports::check_no_node_runs(&directory)?;
-    ports::check(&nodes)?;
-    settings.save(&directory)?;
-    let prepared = files::prepare(&directory, &settings, &nodes)?;
+    let rollback = Rollback::record(&directory)?;
+    let prepared = settings
+        .save(&directory)
+        .and_then(|()| files::prepare(&directory, &settings, &nodes, options.key.as_ref()))
+        .inspect_err(|_| rollback.undo())?;
     manifest::remove(&directory)?;
 
-    let mut supervisor = Supervisor::start(nodes)?;
+    let mut supervisor = Supervisor::start(nodes).inspect_err(|_| rollback.undo())?;
     let came_up = tokio::select! {
-        ready = supervisor.until_ready() => ready,
+        biased;
         () = signals.stop() => Err(DevError::Interrupted),
+        manifest = come_up(&mut supervisor, &settings, &prepared, populate) => manifest,
     };
-    if let Err(error) = came_up {
-        supervisor.stop_all(&mut signals).await;
-        return match error {
-            DevError::Interrupted => Ok(()),
-            error => Err(error),
-        };
-    }
-    let announced = Manifest::new(&settings, &prepared, supervisor.processes())
-        .and_then(|manifest| manifest.write(&directory).map(|()| manifest));
-    let served = match announced {
-        Ok(manifest) => {
-            let took = started.elapsed();
-            note!(
-                "{}",
-                Summary {
-                    manifest: &manifest,
-                    directory: &directory,
-                    settings: &settings,
-                    took
+    let manifest = match came_up.and_then(|manifest| manifest.write(&directory).map(|()| manifest))
+    {
+        Ok(manifest) => manifest,
+        Err(error) => {
+            supervisor.stop_all(&mut signals).await;
+            return match error {
+                DevError::Interrupted => Ok(()),
+                // These errors name a log in the folder.
+                DevError::Ended { .. } | DevError::NotReady { .. } => Err(error),
+                error => {
+                    rollback.undo();
+                    Err(error)
                 }
-            );
-            prepared.rsa.complete();
-            tokio::select! {
-                () = supervisor.watch(manifest, &directory) => {}
-                () = signals.stop() => {}
-            }
-            Ok(())
+            };
         }
-        Err(error) => Err(error),
     };
+    let summary = Summary {
+        manifest: &manifest,
+        directory: &directory,
+        settings: &settings,
+        listen: options.listen,
+        took: started.elapsed(),
+    };
+    note!("{summary}");
+    prepared.rsa.complete();
+    tokio::select! {
+        () = supervisor.watch(manifest, &directory) => {}
+        () = signals.stop() => {}
+    }
     supervisor.stop_all(&mut signals).await;
-    served
+    Ok(())
+}
+
+/// Checks the options against the folder and the machine's ports, and changes nothing.
+fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>), DevError> {
+    let wanted = Wanted {
+        nodes: options.nodes,
+        hub: options.hub.clone(),
+        partitions: options.partitions,
+        first_address: options.first_address,
+        hostname: options.hostname.clone(),
+        listens_on_all: options
+            .listen
+            .is_some_and(|address| address.is_unspecified()),
+    };
+    let settings = match options.fresh {
+        true => Settings::new(wanted)?,
+        false => Settings::load_or_default(directory, wanted)?,
+    };
+    let nodes = nodes::plan(directory, &settings, options.listen)?;
+    ports::check_no_node_runs(directory)?;
+    ports::check(&nodes)?;
+    Ok((settings, nodes))
+}
+
+async fn come_up(
+    supervisor: &mut Supervisor,
+    settings: &Settings,
+    prepared: &Prepared,
+    populate: impl AsyncFnOnce(&Manifest) -> Result<(), DevError>,
+) -> Result<Manifest, DevError> {
+    supervisor.until_ready().await?;
+    let manifest = Manifest::new(settings, prepared, supervisor.processes())?;
+    populate(&manifest).await?;
+    Ok(manifest)
 }

@@ -1,12 +1,18 @@
 //! `roost dev`
 
+mod devices;
+
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use clap::Args;
+use roost_model::HubName;
 use roost_model::limits::MAX_PARTITIONS;
 
-use crate::dev::{self, DEFAULT_DATA, Options};
+use super::input;
+use crate::dev::{self, DEFAULT_DATA, Manifest, Options};
+
+use devices::DeviceFile;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -21,6 +27,9 @@ A second hub, in another terminal:
   roost hub create b.local
   roost device create thermostat-1 --hub b.local
 
+A hub with fixed connection strings, for tests (docs/guides/testing.md):
+  roost dev --key @test.key --hostname localhost --devices devices.csv --listen 0.0.0.0
+
 Devices and back ends use the standard ports 8883 and 443. On most systems port 443 needs
   sudo sysctl -w net.ipv4.ip_unprivileged_port_start=443
 
@@ -31,7 +40,7 @@ and dev.json with everything that a program needs to use the cluster.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct DevArgs {
-    /// Number of nodes [default: 3, or as many as the folder has]
+    /// Number of nodes [default: as many as the folder has, else 3; 1 with --listen 0.0.0.0]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=64))]
     nodes: Option<u8>,
 
@@ -55,6 +64,27 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "ADDRESS")]
     first_address: Option<Ipv4Addr>,
 
+    /// Host name of the connection strings; the certificate covers it [default: the first address]
+    #[arg(long, value_name = "NAME", env = "ROOST_DEV_HOSTNAME")]
+    hostname: Option<HubName>,
+
+    /// Primary key of all five policies: 16 to 64 bytes as base64, or a file with it [default: random keys]
+    #[arg(
+        long,
+        value_name = "KEY",
+        env = "ROOST_DEV_KEY",
+        hide_env_values = true
+    )]
+    key: Option<String>,
+
+    /// Devices to import before the hub is announced as ready, in any format of `roost import`
+    #[arg(long, value_name = "FILE", env = "ROOST_DEV_DEVICES")]
+    devices: Option<PathBuf>,
+
+    /// Also take clients at this address of the machine; 0.0.0.0 is all addresses, and allows one node only
+    #[arg(long, value_name = "ADDRESS")]
+    listen: Option<Ipv4Addr>,
+
     /// Stop when standard input ends, so that the cluster ends with the program that started it
     #[arg(long)]
     until_stdin_closes: bool,
@@ -62,6 +92,8 @@ pub(super) struct DevArgs {
 
 impl DevArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let key = self.key.map(|key| input::key("--key", &key)).transpose()?;
+        let devices = self.devices.as_deref().map(DeviceFile::read).transpose()?;
         let options = Options {
             directory: self.data,
             fresh: self.fresh,
@@ -69,8 +101,15 @@ impl DevArgs {
             hub: self.hub,
             partitions: self.partitions,
             first_address: self.first_address,
+            hostname: self.hostname,
+            key,
+            listen: self.listen,
             until_stdin_closes: self.until_stdin_closes,
         };
-        Ok(dev::run(options).await?)
+        let populate = async |manifest: &Manifest| match devices {
+            Some(devices) => devices.import(manifest).await,
+            None => Ok(()),
+        };
+        Ok(dev::run(options, populate).await?)
     }
 }

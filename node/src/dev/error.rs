@@ -8,7 +8,7 @@ use crate::files::FileError;
 use crate::pki::PkiError;
 use crate::policies::PolicyError;
 
-/// Why `roost dev` ended.
+/// Why `roost dev` failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DevError {
     #[error("cannot use the folder {}: {source}", path.display())]
@@ -43,6 +43,20 @@ pub(crate) enum DevError {
         "node {id} of this folder still runs as process {pid}, from an earlier `roost dev` or started by hand; stop it with `kill {pid}`"
     )]
     StillRunning { id: u8, pid: u32 },
+    #[error(
+        "--listen {listen} takes ports that the other nodes of a cluster of {nodes} need; use --nodes 1, or another address of this machine"
+    )]
+    ListenOverlaps {
+        listen: std::net::Ipv4Addr,
+        nodes: u8,
+    },
+    #[error(
+        "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start anew",
+        .0.display()
+    )]
+    OtherKey(PathBuf),
+    #[error("--devices: {0}")]
+    Devices(String),
     #[error("{0}")]
     Ports(String),
     #[error(transparent)]
@@ -55,7 +69,7 @@ pub(crate) enum DevError {
     Config(#[from] ConfigError),
     #[error("cannot start node {id}: {source}")]
     Spawn { id: u8, source: io::Error },
-    #[error("node {id} ended before it was ready ({how}); the end of {}:\n{tail}", log.display())]
+    #[error("node {id} exited before it was ready ({how}); the end of {}:\n{tail}", log.display())]
     Ended {
         id: u8,
         how: String,

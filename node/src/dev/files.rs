@@ -9,14 +9,14 @@ use roost_cluster::transport::tcp::CertificatePaths;
 use roost_cluster::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig};
 use roost_edge::{Network, ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
-use roost_model::{ByteSize, HubName, Level, Limits};
+use roost_model::{ByteSize, HubName, Level, Limits, SymmetricKey};
 use roost_mqtt::MqttConfig;
 use roost_sinks::RoutingConfig;
 
 use super::nodes::{AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT};
 use super::rsa::RsaCertificate;
 use super::settings::Settings;
-use super::{CERTIFICATE_LIFETIME, DevError};
+use super::{CERTIFICATE_LIFETIME, DevError, policies};
 use crate::config::{HubConfig, LogConfig, NodeConfig};
 use crate::files::{self, Access};
 use crate::pki::{Authority, ServerName};
@@ -36,7 +36,7 @@ pub(super) struct Prepared {
     pub(super) rsa: RsaCertificate,
 }
 
-/// Makes the authority and the policies at the first start, certificates and configurations at every.
+/// Makes the CA and the policies at the first start, certificates and configurations at every.
 ///
 /// # Errors
 /// The folder cannot be written, or holds damaged files.
@@ -44,7 +44,10 @@ pub(super) fn prepare(
     directory: &Path,
     settings: &Settings,
     nodes: &[DevNode],
+    key: Option<&SymmetricKey>,
 ) -> Result<Prepared, DevError> {
+    let policies_file = directory.join("policies.toml");
+    let policies = policies::load_or_create(&policies_file, key)?;
     let authority = Authority::load_or_create(directory, "Roost development authority")?;
     let names = server_names(settings, nodes);
     let server = authority
@@ -57,8 +60,6 @@ pub(super) fn prepare(
     if rsa.key().is_file() {
         rsa.issue(&authority)?;
     }
-    let policies_file = directory.join("policies.toml");
-    let policies = Policies::load_or_generate(&policies_file)?;
     let (peers, routed) = (peers(nodes), directory.join("routed"));
     files::create_folder(&routed)?;
     let hub = hub(settings, &names, policies_file)?;
@@ -88,15 +89,15 @@ pub(super) fn prepare(
                 additional: vec![rsa.files()],
             },
             mqtt: MqttConfig {
-                listen: vec![node.socket(MQTT_PORT)],
+                listen: node.client_sockets(MQTT_PORT),
                 ..MqttConfig::default()
             },
             amqp: AmqpConfig {
-                listen: vec![node.socket(AMQP_PORT)],
+                listen: node.client_sockets(AMQP_PORT),
                 ..AmqpConfig::default()
             },
             https: HttpConfig {
-                listen: vec![node.socket(HTTPS_PORT)],
+                listen: node.client_sockets(HTTPS_PORT),
                 probes: Some(node.socket(METRICS_PORT)),
                 ..HttpConfig::default()
             },
@@ -156,12 +157,13 @@ fn peers(nodes: &[DevNode]) -> Vec<PeerConfig> {
     nodes.iter().map(peer).collect()
 }
 
-/// Every name and address under which a client on this machine may dial the hub.
+/// Every name and address under which a client may dial the hub.
 fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
-    let mut names = vec![ServerName::Dns(settings.hub.to_ascii_lowercase())];
-    if let Ok(address) = settings.hub.parse() {
-        names = vec![ServerName::Address(address)];
-    }
+    let parse = |name: &str| match name.parse() {
+        Ok(address) => ServerName::Address(address),
+        Err(_) => ServerName::Dns(name.to_ascii_lowercase()),
+    };
+    let mut names = vec![parse(&settings.hub)];
     let local = LOCAL_NAMES
         .iter()
         .map(|name| ServerName::Dns((*name).to_owned()));
@@ -169,7 +171,10 @@ fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
         .iter()
         .map(|node| ServerName::Address(IpAddr::V4(node.address)));
     let ipv6 = ServerName::Address(IpAddr::V6(Ipv6Addr::LOCALHOST));
-    for name in local.chain(addresses).chain([ipv6]) {
+    for name in local
+        .chain(addresses)
+        .chain([ipv6, parse(&settings.host())])
+    {
         if !names.contains(&name) {
             names.push(name);
         }
@@ -203,23 +208,26 @@ mod tests {
             hub: "Hub.Example.com".to_owned(),
             partitions: 4,
             first_address: Ipv4Addr::LOCALHOST,
+            hostname: Some("hub.test".parse().unwrap()),
         };
-        let nodes = nodes::plan(folder.path(), &settings).unwrap();
-        prepare(folder.path(), &settings, &nodes).unwrap();
+        let nodes = nodes::plan(folder.path(), &settings, None).unwrap();
+        prepare(folder.path(), &settings, &nodes, None).unwrap();
         let ca = std::fs::read(folder.path().join("ca.pem")).unwrap();
-        let prepared = prepare(folder.path(), &settings, &nodes).unwrap();
-        assert_eq!(
-            std::fs::read(&prepared.ca).unwrap(),
-            ca,
-            "the authority is kept"
-        );
+        let prepared = prepare(folder.path(), &settings, &nodes, None).unwrap();
+        assert_eq!(std::fs::read(&prepared.ca).unwrap(), ca, "the CA is kept");
         for node in &nodes {
             let config = NodeConfig::load(&node.config).unwrap();
             assert_eq!(config.cluster.node_id, u64::from(node.id));
             assert_eq!(config.cluster.peers.len(), 3);
             assert_eq!(config.cluster.advertised(), node.socket(7600).to_string());
             assert_eq!(config.hub.partitions, 4);
-            for name in ["localhost", "roost.local", "127.0.0.1", "127.0.0.3"] {
+            for name in [
+                "hub.test",
+                "localhost",
+                "roost.local",
+                "127.0.0.1",
+                "127.0.0.3",
+            ] {
                 assert!(
                     config
                         .hub

@@ -22,8 +22,8 @@ const KEY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The content of `dev.json`. Its form is relied on by test suites.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Manifest {
-    /// `HostName=` of the connection strings: the address of the first node. Every node serves the
-    /// whole hub, under its own address too.
+    /// `HostName=` of the connection strings: `--hostname`, or the address of the first node. Every node
+    /// serves the whole hub, under its own address too.
     pub(crate) hostname: String,
     /// The PEM file that clients have to trust.
     pub(crate) ca: PathBuf,
@@ -59,7 +59,7 @@ impl Manifest {
         prepared: &Prepared,
         processes: impl Iterator<Item = (&'a DevNode, u32)>,
     ) -> Result<Self, DevError> {
-        let host = HubName::parse(&settings.first_address.to_string())?;
+        let host = HubName::parse(&settings.host())?;
         let connection_string = |name: &str| prepared.policies.connection_string(&host, name);
         Ok(Self {
             ca: prepared.ca.clone(),

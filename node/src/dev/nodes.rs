@@ -19,6 +19,8 @@ pub(super) const METRICS_PORT: u16 = 9600;
 pub(super) struct DevNode {
     pub(super) id: u8,
     pub(super) address: Ipv4Addr,
+    /// Where clients connect: the node's own address, and what `--listen` adds.
+    client_addresses: Vec<Ipv4Addr>,
     /// `node-{id}.toml`
     pub(super) config: PathBuf,
     /// Standard output and standard error of the process that `roost dev` starts.
@@ -30,6 +32,12 @@ pub(super) struct DevNode {
 impl DevNode {
     pub(super) fn socket(&self, port: u16) -> SocketAddr {
         SocketAddr::new(IpAddr::V4(self.address), port)
+    }
+
+    /// The sockets of a listener for devices and back ends.
+    pub(super) fn client_sockets(&self, port: u16) -> Vec<SocketAddr> {
+        let addresses = self.client_addresses.iter();
+        addresses.map(|&address| (address, port).into()).collect()
     }
 
     /// `http://…/readyz` of the node.
@@ -48,11 +56,15 @@ pub(super) fn config_of(directory: &Path, id: u8) -> PathBuf {
     directory.join(format!("node-{id}.toml"))
 }
 
-/// The nodes that the settings ask for.
+/// The nodes that the settings ask for. The first also takes clients at `listen`.
 ///
 /// # Errors
-/// The loopback network has no room for them.
-pub(super) fn plan(directory: &Path, settings: &Settings) -> Result<Vec<DevNode>, DevError> {
+/// The loopback network has no room for them, or `listen` takes the ports of another node.
+pub(super) fn plan(
+    directory: &Path,
+    settings: &Settings,
+    listen: Option<Ipv4Addr>,
+) -> Result<Vec<DevNode>, DevError> {
     let first = settings.first_address;
     let no_room = || DevError::Addresses {
         first,
@@ -64,9 +76,21 @@ pub(super) fn plan(directory: &Path, settings: &Settings) -> Result<Vec<DevNode>
     if settings.nodes == 0 || !first.is_loopback() || !Ipv4Addr::from(last).is_loopback() {
         return Err(no_room());
     }
+    let address = |id: u8| Ipv4Addr::from(u32::from(first) + u32::from(id) - 1);
+    if let Some(listen) = listen
+        && (2..=settings.nodes).any(|id| listen.is_unspecified() || listen == address(id))
+    {
+        let nodes = settings.nodes;
+        return Err(DevError::ListenOverlaps { listen, nodes });
+    }
     let node = |id: u8| DevNode {
         id,
-        address: Ipv4Addr::from(u32::from(first) + u32::from(id) - 1),
+        address: address(id),
+        client_addresses: match listen.filter(|&listen| id == 1 && listen != first) {
+            Some(all) if all.is_unspecified() => vec![all],
+            Some(further) => vec![first, further],
+            None => vec![address(id)],
+        },
         config: config_of(directory, id),
         log: directory.join(format!("node-{id}.log")),
         storage: storage_of(directory, id),
@@ -84,12 +108,13 @@ mod tests {
             hub: "h".to_owned(),
             partitions: 1,
             first_address,
+            hostname: None,
         }
     }
 
     #[test]
     fn each_node_has_the_next_loopback_address() {
-        let nodes = plan(Path::new("/d"), &settings(3, Ipv4Addr::LOCALHOST)).unwrap();
+        let nodes = plan(Path::new("/d"), &settings(3, Ipv4Addr::LOCALHOST), None).unwrap();
         let addresses: Vec<String> = nodes
             .iter()
             .map(|node| node.socket(MQTT_PORT).to_string())
@@ -102,6 +127,29 @@ mod tests {
     }
 
     #[test]
+    fn the_first_node_takes_clients_at_the_further_address_unless_another_node_needs_it() {
+        let sockets = |nodes, listen: &str| {
+            let settings = settings(nodes, Ipv4Addr::LOCALHOST);
+            let nodes = plan(Path::new("/d"), &settings, listen.parse().ok()).ok()?;
+            let sockets = nodes.iter().map(|node| node.client_sockets(1));
+            Some(format!("{:?}", Vec::from_iter(sockets)))
+        };
+        for (nodes, listen, expected) in [
+            (1, "0.0.0.0", Some("[[0.0.0.0:1]]")),
+            (1, "127.0.0.1", Some("[[127.0.0.1:1]]")),
+            (
+                2,
+                "10.0.0.7",
+                Some("[[127.0.0.1:1, 10.0.0.7:1], [127.0.0.2:1]]"),
+            ),
+            (2, "0.0.0.0", None),
+            (2, "127.0.0.2", None),
+        ] {
+            assert_eq!(sockets(nodes, listen).as_deref(), expected, "{listen}");
+        }
+    }
+
+    #[test]
     fn nodes_outside_the_loopback_network_are_refused() {
         for (nodes, first) in [
             (0, Ipv4Addr::LOCALHOST),
@@ -109,7 +157,7 @@ mod tests {
             (3, Ipv4Addr::new(127, 255, 255, 253)),
             (1, Ipv4Addr::BROADCAST),
         ] {
-            let error = plan(Path::new("/d"), &settings(nodes, first)).unwrap_err();
+            let error = plan(Path::new("/d"), &settings(nodes, first), None).unwrap_err();
             assert!(
                 matches!(error, DevError::Addresses { .. }),
                 "{nodes} from {first}"

@@ -25,8 +25,9 @@ pub(super) fn check(nodes: &[DevNode]) -> Result<(), DevError> {
     let problems: Vec<PortProblem> = nodes
         .iter()
         .flat_map(|node| {
-            [MQTT_PORT, AMQP_PORT, HTTPS_PORT, CLUSTER_PORT, METRICS_PORT]
-                .map(|port| node.socket(port))
+            let clients = [MQTT_PORT, AMQP_PORT, HTTPS_PORT].map(|port| node.client_sockets(port));
+            let own = [CLUSTER_PORT, METRICS_PORT].map(|port| node.socket(port));
+            clients.into_iter().flatten().chain(own)
         })
         .filter_map(|address| match TcpListener::bind(address) {
             Ok(_) => None,
@@ -75,7 +76,7 @@ impl PortProblem {
         explain(
             ErrorKind::AddrInUse,
             "another process listens there; `ss -ltnp` shows which. Stop it, or give this cluster \
-             other addresses with --first-address 127.0.1.1",
+             other addresses (--first-address 127.0.1.1, --listen)",
         );
         explain(
             ErrorKind::PermissionDenied,
@@ -84,7 +85,7 @@ impl PortProblem {
         );
         explain(
             ErrorKind::AddrNotAvailable,
-            "this machine has no such address; on macOS add it with `sudo ifconfig lo0 alias \
+            "this machine has no such address; on macOS add a loopback address with `sudo ifconfig lo0 alias \
              ADDRESS`",
         );
         let known = [

@@ -24,13 +24,15 @@ impl Readiness {
         // A proxy of the environment has no way to the loopback addresses of this machine.
         let client = reqwest::Client::builder()
             .no_proxy()
+            // The probes are plain HTTP, and a container may have no CA certificates to load.
+            .tls_certs_only([])
             .timeout(ANSWER_TIMEOUT)
             .build()?;
         Ok(Self { client })
     }
 
     /// Resolves when `GET /readyz` of the node answers with success; `last` always holds the latest
-    /// other answer, for the case that the caller runs out of patience.
+    /// other answer, for the case that the caller times out.
     pub(super) async fn wait(&self, node: &DevNode, last: &mut String) {
         let mut tick = tokio::time::interval(INTERVAL);
         loop {

@@ -26,6 +26,9 @@ pub(super) struct Settings {
     pub(super) partitions: u16,
     /// Node i listens on the i-th address from here.
     pub(super) first_address: Ipv4Addr,
+    /// `HostName=` of the connection strings, in place of the first address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) hostname: Option<HubName>,
 }
 
 /// The settings that the command line gives.
@@ -35,6 +38,9 @@ pub(super) struct Wanted {
     pub(super) hub: Option<String>,
     pub(super) partitions: Option<u16>,
     pub(super) first_address: Option<Ipv4Addr>,
+    pub(super) hostname: Option<HubName>,
+    /// Whether the first node listens on all addresses, which leaves no port for a second one.
+    pub(super) listens_on_all: bool,
 }
 
 impl Settings {
@@ -53,14 +59,32 @@ impl Settings {
             kept.refuse_changes(directory, &wanted)?;
             return Ok(kept);
         }
+        Self::new(wanted)
+    }
+
+    /// The settings of a new cluster.
+    ///
+    /// # Errors
+    /// The hub's name is invalid.
+    pub(super) fn new(wanted: Wanted) -> Result<Self, DevError> {
+        let default_nodes = if wanted.listens_on_all { 1 } else { 3 };
         let settings = Self {
-            nodes: wanted.nodes.unwrap_or(3),
+            nodes: wanted.nodes.unwrap_or(default_nodes),
             hub: wanted.hub.unwrap_or_else(|| "roost.local".to_owned()),
             partitions: wanted.partitions.unwrap_or(DEFAULT_PARTITIONS),
             first_address: wanted.first_address.unwrap_or(Ipv4Addr::LOCALHOST),
+            hostname: wanted.hostname,
         };
         HubName::parse(&settings.hub)?;
         Ok(settings)
+    }
+
+    /// `HostName=` of the connection strings.
+    pub(super) fn host(&self) -> String {
+        match &self.hostname {
+            Some(name) => name.to_string(),
+            None => self.first_address.to_string(),
+        }
     }
 
     /// Remembers the settings, which makes the folder one of `roost dev`.
@@ -97,6 +121,8 @@ impl Settings {
             wanted.nodes.map(|n| n.to_string()),
         )?;
         compare("--hub", self.hub.clone(), wanted.hub.clone())?;
+        let hostname = wanted.hostname.as_ref().map(HubName::to_string);
+        compare("--hostname", self.host(), hostname)?;
         compare(
             "--partitions",
             self.partitions.to_string(),
@@ -108,6 +134,11 @@ impl Settings {
             wanted.first_address.map(|address| address.to_string()),
         )
     }
+}
+
+/// Whether `roost dev` has made a cluster in `directory`.
+pub(super) fn exist_in(directory: &Path) -> bool {
+    directory.join(FILE).is_file()
 }
 
 /// Deletes what earlier runs left in `directory`.
@@ -127,7 +158,7 @@ pub(super) fn wipe(directory: &Path) -> Result<(), DevError> {
     if entries.next().is_none() {
         return Ok(());
     }
-    if !directory.join(FILE).is_file() {
+    if !exist_in(directory) {
         return Err(DevError::NotOurs(directory.to_owned()));
     }
     // The marker goes last, so that an interrupted deletion can be done again.

@@ -1,6 +1,7 @@
 //! The summary that `roost dev` prints once the cluster serves.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ pub(super) struct Summary<'a> {
     pub(super) manifest: &'a Manifest,
     pub(super) settings: &'a Settings,
     pub(super) directory: &'a Path,
+    pub(super) listen: Option<Ipv4Addr>,
     pub(super) took: Duration,
 }
 
@@ -49,6 +51,7 @@ impl fmt::Display for Summary<'_> {
             manifest,
             settings,
             directory,
+            listen,
             took,
         } = self;
         writeln!(
@@ -59,32 +62,11 @@ impl fmt::Display for Summary<'_> {
             manifest.nodes.len(),
             took.as_secs_f64()
         )?;
-        let mut table = Table::new([
-            "node",
-            "address",
-            "mqtt",
-            "amqp",
-            "https",
-            "metrics",
-            "process",
-            "start it again",
-        ])
-        .indented(2);
         let program = program();
-        for node in &manifest.nodes {
-            let port = |port: Option<u16>| port.map_or("-".to_owned(), |port| port.to_string());
-            table.row([
-                node.id.to_string(),
-                node.address.to_string(),
-                port(node.mqtt),
-                port(node.amqp),
-                port(node.https),
-                port(node.metrics),
-                node.pid.to_string(),
-                restart_command(&nodes::config_of(directory, node.id)),
-            ]);
+        writeln!(f, "{}", node_table(manifest, directory))?;
+        if let Some(address) = listen {
+            writeln!(f, "  Node 1 takes clients at {address}.\n")?;
         }
-        writeln!(f, "{table}")?;
         let strings = &manifest.connection_strings;
         for (whose, string) in [
             ("owner  ", &strings.iothubowner),
@@ -120,6 +102,34 @@ impl fmt::Display for Summary<'_> {
         )?;
         writeln!(f, "Ctrl-C stops all nodes; the data stays.")
     }
+}
+
+fn node_table(manifest: &Manifest, directory: &Path) -> Table {
+    let mut table = Table::new([
+        "node",
+        "address",
+        "mqtt",
+        "amqp",
+        "https",
+        "metrics",
+        "process",
+        "start it again",
+    ])
+    .indented(2);
+    for node in &manifest.nodes {
+        let port = |port: Option<u16>| port.map_or("-".to_owned(), |port| port.to_string());
+        table.row([
+            node.id.to_string(),
+            node.address.to_string(),
+            port(node.mqtt),
+            port(node.amqp),
+            port(node.https),
+            port(node.metrics),
+            node.pid.to_string(),
+            restart_command(&nodes::config_of(directory, node.id)),
+        ]);
+    }
+    table
 }
 
 /// The commands look for `./roost-data` by themselves.

@@ -8,6 +8,7 @@
 mod amqp;
 mod c2d;
 mod cli;
+mod dev;
 mod errors;
 mod failover;
 mod fixture;

@@ -1,0 +1,162 @@
+//! `roost dev` as a hub for other people's tests: given keys, host name, devices and address, and bad input.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use roost_chaos::harness::{DevFile, ServiceClient, roost_binary};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+
+const KEY: &str = "a2V5LWZvci10ZXN0cy1vbmx5";
+const OTHER_KEY: &str = "YW5vdGhlci1rZXktZm9yLXRlc3Rz";
+
+/// An empty folder, and the loopback address of the cluster that is started in it.
+struct Site {
+    folder: PathBuf,
+    address: String,
+}
+
+impl Site {
+    fn new(number: u8) -> Self {
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("dev-{number}"));
+        if folder.exists() {
+            std::fs::remove_dir_all(&folder).unwrap();
+        }
+        std::fs::create_dir_all(&folder).unwrap();
+        let address = format!("127.0.36.{number}");
+        Self { folder, address }
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.folder.join(name), text).unwrap();
+    }
+
+    fn spawn(&self, options: &str) -> Child {
+        Command::new(roost_binary().unwrap())
+            .args(["dev", "--until-stdin-closes", "--data", "new/data"])
+            .args(["--first-address", &self.address])
+            .args(options.split(' '))
+            .current_dir(&self.folder)
+            // As in a container without CA certificates.
+            .env("SSL_CERT_FILE", "/dev/null")
+            .env("SSL_CERT_DIR", &self.folder)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
+    }
+
+    /// Starts a cluster, and returns it when it is announced; or the error with which it exits.
+    async fn start(&self, options: &str) -> Result<Child, String> {
+        let mut process = self.spawn(options);
+        let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
+        while let Some(line) = lines.next_line().await.unwrap() {
+            if line.contains("Roost serves") {
+                return Ok(process);
+            }
+        }
+        let output = process.wait_with_output().await.unwrap();
+        assert!(!output.status.success(), "{output:?}");
+        Err(String::from_utf8(output.stderr).unwrap())
+    }
+
+    async fn assert_refused(&self, options: &str, cause: &str) {
+        let error = self.start(options).await.unwrap_err();
+        assert!(error.contains(cause), "{options}: {error}");
+    }
+}
+
+/// `wait` closes standard input.
+async fn stop(mut cluster: Child) {
+    assert!(cluster.wait().await.unwrap().success());
+}
+
+#[tokio::test]
+async fn a_connection_string_that_was_written_beforehand_works_at_every_start() {
+    let site = Site::new(10);
+    site.write(
+        "devices.csv",
+        &format!("id,primaryKey,secondaryKey\nlamp,{OTHER_KEY},{KEY}\n"),
+    );
+    site.write("faulty.csv", "id\nno/id\n");
+    let fixed = format!("HostName=hub.test;SharedAccessKeyName=iothubowner;SharedAccessKey={KEY}");
+    let listen = "--listen 127.0.36.11";
+    let options =
+        format!("--nodes 1 --key {KEY} --hostname hub.test --devices devices.csv {listen}");
+    let assert_serves = async |options: &str| {
+        let cluster = site.start(options).await.unwrap();
+        let file = DevFile::read(&site.folder.join("new/data")).unwrap();
+        assert_eq!(file.connection_strings.iothubowner, fixed);
+        let owner = ServiceClient::new(&file, &file.nodes[0], &fixed).unwrap();
+        let address = "127.0.36.11:443".parse().unwrap();
+        // The name is not in DNS: the client dials the address, and checks the certificate against the name.
+        let trust = reqwest::Certificate::from_pem(file.trust().unwrap().as_bytes()).unwrap();
+        let https = reqwest::Client::builder()
+            .no_proxy()
+            .tls_certs_only([trust]);
+        let https = https.resolve("hub.test", address).build().unwrap();
+        let mut request = owner
+            .authorized(reqwest::Method::GET, "/devices/lamp")
+            .build()
+            .unwrap();
+        *request.url_mut() = "https://hub.test/devices/lamp".parse().unwrap();
+        let device = https.execute(request).await.unwrap().text().await.unwrap();
+        assert!(
+            device.contains(&format!(r#""primaryKey":"{OTHER_KEY}""#)),
+            "{device}"
+        );
+        drop((https, owner));
+        stop(cluster).await;
+    };
+    assert_serves(&options).await;
+
+    // Bad input does not cost the cluster that is there, even beside --fresh.
+    site.assert_refused(&format!("--key {OTHER_KEY}"), "other keys than --key")
+        .await;
+    site.assert_refused("--hostname other.test", "with --hostname hub.test")
+        .await;
+    site.assert_refused("--devices faulty.csv", "refused 1 of 1")
+        .await;
+    site.assert_refused("--fresh --listen 192.0.2.1", "no such address")
+        .await;
+    assert_serves(&format!("--key {KEY} {listen}")).await;
+}
+
+#[tokio::test]
+async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
+    let site = Site::new(20);
+    site.write("syntax.json", "{\"id\": \"a\"}\n{'id': 'b'}\n");
+    site.write("column.csv", "id,colour\nlamp,red\n");
+    site.write(
+        "key.csv",
+        &format!("id,primaryKey,secondaryKey\na,{KEY},{KEY}\nb,short,{KEY}\n"),
+    );
+    let _taken = TcpListener::bind("127.0.36.29:8883").unwrap();
+    for (options, cause) in [
+        ("--key no-key", "--key takes a key"),
+        ("--key c2hvcnQ=", "--key takes a key"),
+        ("--hostname a/b", "--hostname"),
+        ("--devices missing.csv", "missing.csv"),
+        ("--devices syntax.json", "syntax.json: line 2"),
+        ("--devices column.csv", "colour"),
+        ("--nodes 1 --devices key.csv", "(line 3)"),
+        ("--listen 127.0.36.29", "127.0.36.29:8883: another process"),
+        ("--listen 0.0.0.0", "0.0.0.0:8883"),
+        ("--listen 0.0.0.0 --nodes 3", "use --nodes 1"),
+    ] {
+        site.assert_refused(options, cause).await;
+        assert!(!site.folder.join("new").exists(), "{options}");
+    }
+
+    std::fs::create_dir_all(site.folder.join("new/data")).unwrap();
+    site.write("new/data/notes.txt", "mine");
+    site.assert_refused("--nodes 1 --devices key.csv", "(line 3)")
+        .await;
+    let left = std::fs::read_dir(site.folder.join("new/data")).unwrap();
+    assert_eq!(
+        Vec::from_iter(left.map(|entry| entry.unwrap().file_name())),
+        ["notes.txt"]
+    );
+}
