@@ -39,6 +39,8 @@ step "npm SDKs"
 ROOST_NODE_PATH=$(scripts/node-env.sh)
 export ROOST_NODE_PATH
 export ROOST_BINARY=$PWD/roost
+step "lints and types of Python and JavaScript"
+scripts/lint-scripts.sh
 step "hostile bytes"
 scripts/fuzz.sh 4
 step "examples in the documentation"

@@ -10,6 +10,7 @@ mod c2d;
 mod cli;
 mod dev;
 mod errors;
+mod examples;
 mod failover;
 mod fixture;
 mod house;

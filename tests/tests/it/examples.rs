@@ -1,0 +1,190 @@
+//! The programs of `examples/`, started as the guides start them.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use reqwest::Method;
+use roost_chaos::harness::{python, roost_binary, until};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use crate::fixture::{SOON, TestDevice, file, owner};
+use crate::house::tree;
+
+/// Interpreters start slowly on a loaded machine.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A running example; its standard error is the test's.
+struct Example {
+    _process: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+    seen: Vec<String>,
+}
+
+impl Example {
+    async fn start(script: &str, device: &TestDevice) -> Self {
+        let mut command = Command::new("sh");
+        command.args(["-ec", r#". examples/env.sh; exec "$@""#, "sh"]);
+        if script.starts_with("node/") {
+            let modules = printed_by("scripts/node-env.sh").await;
+            command
+                .args(["node", "--no-deprecation"])
+                .env("NODE_PATH", modules);
+        } else {
+            command.arg(interpreter().await).arg("-uB");
+        }
+        command.arg(format!("examples/{script}"));
+        if script.contains("backend") {
+            command.arg(device.id.as_str());
+        }
+        let mut process = command
+            .current_dir(tree::root())
+            .env("ROOST_BINARY", roost_binary().unwrap())
+            .env("ROOST_DATA", file().ca.parent().unwrap())
+            .env_remove("ROOST_CONNECTION_STRING")
+            .env_remove("ROOST_CA")
+            .env("DEVICE", device.id.as_str())
+            .env("CONSUMER_GROUP", device.id.as_str())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        Self {
+            lines: BufReader::new(process.stdout.take().unwrap()).lines(),
+            _process: process,
+            seen: Vec::new(),
+        }
+    }
+
+    /// Waits until the example has printed a line that contains `text`.
+    async fn prints(&mut self, text: &str) {
+        let mut found = self.seen.iter().any(|line| line.contains(text));
+        let read = async {
+            while !found && let Some(line) = self.lines.next_line().await.unwrap() {
+                found = line.contains(text);
+                self.seen.push(line);
+            }
+        };
+        let _ = timeout(OUTPUT_TIMEOUT, read).await;
+        let last = &self.seen[self.seen.len().saturating_sub(20)..];
+        assert!(found, "no line with {text:?}; the last ones: {last:#?}");
+    }
+}
+
+async fn interpreter() -> PathBuf {
+    spawn_blocking(python).await.unwrap().unwrap()
+}
+
+async fn printed_by(script: &str) -> PathBuf {
+    let output = Command::new(tree::root().join(script))
+        .output()
+        .await
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().into()
+}
+
+/// Runs a device and a back end, and returns the device, which still runs.
+async fn converse(device: &TestDevice, device_script: &str, backend_script: &str) -> Example {
+    let mut running = Example::start(device_script, device).await;
+    let mut backend = Example::start(backend_script, device).await;
+    for line in ["desired interval 2", "queued heat", "reboot returned 200"] {
+        backend.prints(line).await;
+    }
+    for line in ["interval 2", "message heat", "method reboot"] {
+        running.prints(line).await;
+    }
+    let event = device.wait_for_events(1).await.remove(0);
+    let body: Value = serde_json::from_slice(&event.body().unwrap()).unwrap();
+    assert_eq!(body, json!({"temperature": 21.5}));
+    assert_eq!(event.property("room"), Some("kitchen"));
+    let reported = until("the report", SOON, async || {
+        let request = owner(0).authorized(Method::GET, &format!("/twins/{}", device.id));
+        let twin: Value = request.send().await.unwrap().json().await.unwrap();
+        let interval = &twin["properties"]["reported"]["interval"];
+        (*interval == 2).then_some(()).ok_or(twin.clone())
+    });
+    reported.await.unwrap();
+    running
+}
+
+/// Reads the stream in a consumer group of its own, up to the device's next event.
+async fn read(device: &TestDevice, script: &str) {
+    let group = format!("/messages/events/consumerGroups/{}", device.id);
+    let request = owner(0).authorized(Method::PUT, &group).json(&json!({}));
+    request.send().await.unwrap().error_for_status().unwrap();
+    let line = format!(r#" {} {{"temperature":"#, device.id);
+    Example::start(script, device).await.prints(&line).await;
+    let request = owner(0).authorized(Method::DELETE, &group);
+    request.send().await.unwrap().error_for_status().unwrap();
+}
+
+#[tokio::test]
+async fn the_python_device_back_end_and_reader_work_together() {
+    let device = TestDevice::create("example-python").await;
+    let _running = converse(&device, "python/device.py", "python/backend.py").await;
+    read(&device, "python/read_events.py").await;
+}
+
+#[tokio::test]
+async fn the_node_device_back_end_and_reader_work_together() {
+    let device = TestDevice::create("example-node").await;
+    let _running = converse(&device, "node/device.js", "node/backend.js").await;
+    read(&device, "node/read-events.js").await;
+}
+
+#[tokio::test]
+async fn the_device_with_plain_mqtt_works_with_a_back_end() {
+    let device = TestDevice::create("example-mqtt").await;
+    converse(&device, "mqtt/device.py", "node/backend.js").await;
+}
+
+#[tokio::test]
+async fn the_pytest_fixture_starts_a_hub_with_fixed_connection_strings() {
+    let output = Command::new(interpreter().await)
+        .args([
+            "-Bm",
+            "pytest",
+            "-p",
+            "no:cacheprovider",
+            "examples/testing",
+        ])
+        .current_dir(tree::root())
+        .env(
+            "PYTHONPATH",
+            printed_by("scripts/tools-env.sh").await.join("python"),
+        )
+        .env("ROOST_BINARY", roost_binary().unwrap())
+        .env_remove("HUB_HOST")
+        .kill_on_drop(true)
+        .output()
+        .await
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{printed}\n{output:?}");
+    assert!(printed.contains("1 passed"), "{printed}");
+}
+
+#[test]
+fn the_examples_ask_for_the_sdk_versions_that_they_are_tested_with() {
+    let read = |file: &str| std::fs::read_to_string(tree::root().join(file)).unwrap();
+    let tested = read("scripts/python-requirements.txt");
+    for line in read("examples/python/requirements.txt").lines() {
+        assert!(
+            line.starts_with('#') || tested.lines().any(|pin| pin == line),
+            "{line}"
+        );
+    }
+    let [asked, tested] = [
+        "examples/node/package.json",
+        "tests/tests/node/package.json",
+    ]
+    .map(|file| serde_json::from_str::<Value>(&read(file)).unwrap()["dependencies"].take());
+    for (package, version) in asked.as_object().unwrap() {
+        assert_eq!(&tested[package], version, "{package}");
+    }
+}
