@@ -1,5 +1,5 @@
 //! The house rules that no compiler checks: the direction of imports between crates and between modules, the crate
-//! of each framework, the length of files and functions, and the files that comments and docs cite.
+//! of each framework, the length of files and functions, the files that comments and docs cite, and the manual.
 
 mod arrows;
 mod circles;
@@ -9,6 +9,7 @@ mod imports;
 mod lexer;
 mod limits;
 mod member;
+mod pages;
 pub(crate) mod source;
 pub(crate) mod tree;
 

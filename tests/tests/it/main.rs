@@ -17,6 +17,7 @@ mod house;
 mod http;
 mod hubs;
 mod limits;
+mod manual;
 mod mqtt;
 mod operations;
 mod package;

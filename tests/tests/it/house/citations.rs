@@ -11,7 +11,6 @@ const CITED_ENDINGS: &[&str] = &[".md", ".rs", ".sh", ".py"];
 /// Names that are rightly missing from the checkout.
 const ELSEWHERE: &[&str] = &[
     // Files that the reader or a program writes.
-    "device.py",
     "report.md",
     // Public sources of Azure's SDKs for Python and Rust, and of fe2o3-amqp.
     "_transport/_pyamqp_transport.py",
@@ -21,7 +20,8 @@ const ELSEWHERE: &[&str] = &[
     "common/management.rs",
     "consumer/mod.rs",
     "fe2o3-amqp-cbs/src/put_token.rs",
-    // The name that the house rules forbid.
+    // The names with which the house rules are explained.
+    "foo.rs",
     "mod.rs",
 ];
 
@@ -100,7 +100,7 @@ fn file_names(line: &str) -> impl Iterator<Item = &str> {
 }
 
 /// `None` for a path that leaves the checkout.
-fn resolve_beside(file: &Path, cited: &str) -> Option<PathBuf> {
+pub(super) fn resolve_beside(file: &Path, cited: &str) -> Option<PathBuf> {
     let mut path = file.parent()?.to_path_buf();
     for part in Path::new(cited).components() {
         match part {

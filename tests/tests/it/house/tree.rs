@@ -9,6 +9,8 @@ const SKIPPED: &[&str] = &[
     "__pycache__",
     "node_modules",
     "roost-data",
+    "venv",
+    ".pytest_cache",
 ];
 
 /// The workspace's root folder.
@@ -20,7 +22,7 @@ pub(crate) fn root() -> PathBuf {
 }
 
 /// Every Rust file, relative to the root.
-pub(super) fn rust_files() -> Vec<PathBuf> {
+pub(crate) fn rust_files() -> Vec<PathBuf> {
     let mut files = all_files();
     files.retain(|path| path.extension().is_some_and(|extension| extension == "rs"));
     files

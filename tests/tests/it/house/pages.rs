@@ -1,0 +1,222 @@
+//! The manual: anchors, the index, quoted examples and retired words. `citations` finds links to missing files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::citations::resolve_beside;
+use super::source::names;
+use super::tree;
+
+const INDEX: &str = "docs/README.md";
+
+/// Words that the manual does not use, each with the field's term. Code and link targets are not searched.
+const RETIRED: &[(&[&str], &str)] = &[
+    (&["keeper", "keepers"], "address daemon"),
+    (&["stranger", "strangers"], "conflicting host"),
+    (&["set aside", "sets aside"], "dead-lettered"),
+    (&["patience"], "timeout"),
+    (&["authority", "authorities"], "CA"),
+    (
+        &["runs out", "run out", "ran out"],
+        "expires, or is exhausted",
+    ),
+    (&["at first"], "by default, or initially"),
+    (&["first release"], "0.1"),
+    (
+        &[
+            "address of a hub",
+            "addresses of a hub",
+            "addresses of hubs",
+        ],
+        "floating IP",
+    ),
+    (
+        &[
+            "copy of a partition",
+            "copies of each partition",
+            "comparing the copies",
+        ],
+        "replica",
+    ),
+    (&["node ends"], "node exits"),
+    (&["tells the truth"], "honours fsync"),
+];
+
+/// Pages that still have retired words. Add none.
+const NOT_REWORDED: &[&str] = &[
+    "docs/guides/endpoints.md",
+    "docs/guides/routing.md",
+    "docs/internals/architecture.md",
+    "docs/internals/bounds.md",
+    "docs/internals/cluster.md",
+    "docs/internals/decisions.md",
+    "docs/internals/promises.md",
+    "docs/operations/backup.md",
+    "docs/operations/hubs.md",
+    "docs/operations/install.md",
+    "docs/operations/monitoring.md",
+    "docs/operations/troubleshooting.md",
+    "docs/operations/upgrades.md",
+    "docs/reference/commands.md",
+    "docs/reference/compatibility.md",
+    "docs/reference/errors.md",
+    "docs/reference/metrics.md",
+    "docs/reference/node-settings.md",
+    "docs/reference/settings.md",
+];
+
+/// Dead anchors that are known. Add none.
+const NOT_MENDED: &[&str] = &["tokio-rustls-in-three-crates"];
+
+/// Every Markdown file by its path.
+fn pages() -> BTreeMap<PathBuf, String> {
+    let mut files = tree::all_files();
+    files.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
+    let read = |path: PathBuf| {
+        let text = std::fs::read_to_string(tree::root().join(&path)).unwrap();
+        (path, text)
+    };
+    files.into_iter().map(read).collect()
+}
+
+/// Splits a page at its fences: prose, a block with its info string in the first line, prose, and so on.
+fn parts(text: &str) -> impl Iterator<Item = &str> {
+    text.split("```")
+}
+
+fn prose(text: &str) -> String {
+    parts(text).step_by(2).collect()
+}
+
+/// The anchors that GitHub gives to a page's headings.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let mut anchors = BTreeSet::new();
+    for heading in prose(text).lines().filter(|line| line.starts_with('#')) {
+        let mut slug = heading
+            .trim_start_matches('#')
+            .trim()
+            .to_lowercase()
+            .replace(' ', "-");
+        slug.retain(|character| character.is_alphanumeric() || "-_".contains(character));
+        let repeats = (1..).map(|number| format!("{slug}-{number}"));
+        let free = std::iter::once(slug.clone())
+            .chain(repeats)
+            .find(|slug| !anchors.contains(slug));
+        anchors.extend(free);
+    }
+    anchors
+}
+
+/// The links of a page into the checkout: the file, and the anchor or an empty string.
+fn links(page: &Path, text: &str) -> Vec<(PathBuf, String)> {
+    let prose = prose(text);
+    let targets = prose
+        .split("](")
+        .skip(1)
+        .filter_map(|rest| rest.split([')', ' ']).next());
+    let resolve = |target: &str| {
+        let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+        let file = if file.is_empty() {
+            page.to_owned()
+        } else {
+            resolve_beside(page, file)?
+        };
+        Some((file, anchor.to_owned()))
+    };
+    targets
+        .filter(|target| !target.contains(':'))
+        .filter_map(resolve)
+        .collect()
+}
+
+fn retired_words(text: &str) -> Vec<String> {
+    let outside_code: String = prose(text).split('`').step_by(2).collect();
+    let pieces = outside_code.split("](").enumerate();
+    let outside_targets = pieces.map(|(index, piece)| match index {
+        0 => piece,
+        _ => piece.split_once(')').unwrap_or_default().1,
+    });
+    let words = Vec::from_iter(outside_targets.flat_map(str::split_whitespace)).join(" ");
+    // The term is right where it is spelled out.
+    let words = words.to_lowercase().replace("certificate authority", "");
+    let all = RETIRED
+        .iter()
+        .flat_map(|(retired, term)| retired.iter().map(move |word| (word, term)));
+    let found = all.filter(|(word, _)| names(&words, word));
+    found
+        .map(|(word, term)| format!("{word:?} (write: {term})"))
+        .collect()
+}
+
+#[test]
+fn every_anchor_of_a_link_is_a_heading() {
+    let (pages, mut dead) = (pages(), Vec::new());
+    for (page, text) in &pages {
+        for (file, anchor) in links(page, text) {
+            if !anchor.is_empty()
+                && !NOT_MENDED.contains(&anchor.as_str())
+                && pages
+                    .get(&file)
+                    .is_some_and(|text| !anchors(text).contains(&anchor))
+            {
+                dead.push(format!("{}: {}#{anchor}", page.display(), file.display()));
+            }
+        }
+    }
+    assert!(dead.is_empty(), "dead anchors: {dead:#?}");
+}
+
+#[test]
+fn the_index_lists_every_page_of_the_manual() {
+    let (pages, index) = (pages(), Path::new(INDEX));
+    let listed = links(index, &pages[index]);
+    let manual = pages
+        .keys()
+        .filter(|page| page.starts_with("docs") && *page != index);
+    let missing =
+        Vec::from_iter(manual.filter(|page| !listed.iter().any(|(file, _)| file == *page)));
+    assert!(missing.is_empty(), "{INDEX} lacks {missing:?}");
+}
+
+/// A block whose fence has `from=FILE` quotes that file.
+#[test]
+fn quoted_code_is_that_of_the_examples() {
+    let mut quotes = 0;
+    for (page, text) in pages() {
+        for block in parts(&text).skip(1).step_by(2) {
+            let (info, code) = block.split_once('\n').unwrap_or_default();
+            if let Some((_, file)) = info.split_once(" from=") {
+                let source = std::fs::read_to_string(tree::root().join(file)).unwrap_or_default();
+                assert!(
+                    source.contains(code),
+                    "{}: {file} lacks\n{code}",
+                    page.display()
+                );
+                quotes += 1;
+            }
+        }
+    }
+    assert!(quotes > 0, "no quote was found");
+}
+
+#[test]
+fn the_manual_uses_no_retired_word() {
+    let mut pages = pages();
+    pages.retain(|page, _| !NOT_REWORDED.iter().any(|exempt| page == Path::new(exempt)));
+    let found = pages.iter().map(|(page, text)| (page, retired_words(text)));
+    let found = BTreeMap::from_iter(found.filter(|(_, words)| !words.is_empty()));
+    assert!(found.is_empty(), "retired words: {found:#?}");
+}
+
+#[test]
+fn headings_links_and_words_are_found_in_prose_only() {
+    let text = "# A `b`, c\n## A b c\n```sh\n# keeper [x](#y)\n```\n`keeper` [it](../d.md#the-keeper) runs\nout";
+    assert_eq!(Vec::from_iter(anchors(text)), ["a-b-c", "a-b-c-1"]);
+    let expected = (PathBuf::from("d.md"), "the-keeper".to_owned());
+    assert_eq!(links(Path::new("docs/a.md"), text), [expected]);
+    let found = retired_words(text);
+    assert!(
+        found.len() == 1 && found[0].contains("runs out"),
+        "{found:?}"
+    );
+}
