@@ -29,7 +29,8 @@ for folder in $(checked py | without_tests | xargs dirname | sort -u); do
 done
 
 mapfile -t files < <(checked '[cm]?[jt]sx?')
-"$tools/node_modules/.bin/biome" lint --error-on-warnings "${files[@]}" || status=1
+# Biome takes every .js file for an ES module; these are CommonJS, where "use strict" counts.
+"$tools/node_modules/.bin/biome" lint --error-on-warnings --skip=suspicious/noRedundantUseStrict "${files[@]}" || status=1
 sources=$(checked '[cm]?[jt]sx?' | without_tests | sed "s|.*|\"$PWD/&\"|" | paste -sd ,)
 cat >"$work/tsconfig.json" <<CONFIG
 {
