@@ -2,6 +2,7 @@
 
 mod authorities;
 mod configuration;
+mod documents;
 mod events;
 mod export;
 mod groups;

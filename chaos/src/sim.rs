@@ -26,6 +26,7 @@ mod node;
 mod operator;
 mod plan;
 mod random;
+mod rollback;
 mod room;
 mod run;
 #[cfg(test)]

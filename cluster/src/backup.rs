@@ -4,24 +4,21 @@
 //! replica at this node is read if it shows everything that was acknowledged, else one at another node, over the bulk
 //! lane.
 
+mod record;
+
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
-use bincode::de::Decoder;
-use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use roost_model::codec::{self, CodecError, Version};
-use roost_model::routing::HubRouting;
-use roost_model::{Level, NodeId, PartitionId, SequenceNumber, Timestamp};
+use roost_model::{Level, NodeId, PartitionId, SequenceNumber, codec};
 use roost_partition::{Export, PartitionError, Reader};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+pub use self::record::{HubRecord, HubRecordReader, InvalidHubRecord};
 use crate::hub::Hub;
-use crate::meta::{self, HubCertificate, NewUnit};
 use crate::rpc::{Lane, Stream};
 use crate::{blocking, message_kinds};
 
@@ -35,27 +32,14 @@ const READ_AHEAD: usize = 2;
 /// A part of a backup. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum BackupPart {
-    /// One piece: a [`HubRecord`].
+    /// A [`HubRecord`] without documents, home and addresses, which earlier releases cannot read.
     Hub,
     /// A partition without its events, at one entry of its log.
     Rows(PartitionId),
     /// Those of a partition's events that retention has left.
     Events(PartitionId, Range<SequenceNumber>),
-}
-
-/// A hub's record in the meta group, without its placement.
-#[derive(Debug, Clone, PartialEq)]
-pub struct HubRecord {
-    /// The identity of the cluster that it was read from.
-    pub cluster: u128,
-    /// When, by that cluster's time.
-    pub at: Timestamp,
-    /// Partitions, copies, settings, policies, authorities and consumer groups.
-    pub unit: NewUnit,
-    /// The hub's own certificate with its key.
-    pub certificate: Option<HubCertificate>,
-    /// Its routes and endpoints, with their secrets.
-    pub routing: Option<Arc<HubRouting>>,
+    /// A whole [`HubRecord`]. Until the cluster works at level 6 it is the same as [`BackupPart::Hub`].
+    HubWithDocuments,
 }
 
 /// Why a part cannot be read at the moment.
@@ -71,41 +55,9 @@ pub enum BackupUnavailable {
 
 /// A part as it is read at this node.
 enum Source {
-    Hub(Option<Bytes>),
+    Hub(std::vec::IntoIter<Bytes>),
     Rows(Box<Export>),
     Events(Reader, Range<SequenceNumber>),
-}
-
-// === impl HubRecord ===
-
-impl HubRecord {
-    /// Its bytes, in the oldest version of the meta state that can hold it.
-    pub fn to_bytes(&self) -> Bytes {
-        let fields = (self.cluster, self.at, &self.unit);
-        match (&self.certificate, &self.routing) {
-            (None, None) => codec::encode(meta::version_of(Level(2)), &fields).into(),
-            (own, None) => codec::encode(meta::version_of(Level::HUBS), &(fields, own)).into(),
-            both => codec::encode(meta::version_of(Level::ROUTES), &(fields, both)).into(),
-        }
-    }
-
-    /// # Errors
-    /// The bytes are damaged, or of a later release.
-    pub fn from_bytes(bytes: &[u8]) -> Result<HubRecord, CodecError> {
-        codec::decode_versioned(meta::VERSION, bytes)
-    }
-}
-
-impl Decode<Version> for HubRecord {
-    fn decode<D: Decoder<Context = Version>>(decoder: &mut D) -> Result<HubRecord, DecodeError> {
-        Ok(HubRecord {
-            cluster: Decode::decode(decoder)?,
-            at: Decode::decode(decoder)?,
-            unit: Decode::decode(decoder)?,
-            certificate: meta::decode_since(Level::HUBS, decoder)?,
-            routing: meta::decode_since(Level::ROUTES, decoder)?,
-        })
-    }
 }
 
 // === impl Hub ===
@@ -119,11 +71,17 @@ impl Hub {
         &self,
         part: BackupPart,
     ) -> Result<mpsc::Receiver<Bytes>, BackupUnavailable> {
+        let part = match part {
+            BackupPart::HubWithDocuments if self.shared().meta_state().level < Level::DOCUMENTS => {
+                BackupPart::Hub
+            }
+            part => part,
+        };
         if let Some(pieces) = self.backup_here(&part).await {
             return Ok(pieces);
         }
         let (group, others) = match &part {
-            BackupPart::Hub => {
+            BackupPart::Hub | BackupPart::HubWithDocuments => {
                 let leader = self
                     .shared()
                     .meta_group()
@@ -155,7 +113,13 @@ impl Hub {
             Some(replica.reader().clone())
         };
         let source = match part {
-            BackupPart::Hub => Source::Hub(Some(self.hub_record().await?.to_bytes())),
+            BackupPart::Hub | BackupPart::HubWithDocuments => {
+                let mut record = self.hub_record().await?;
+                if *part == BackupPart::Hub {
+                    (record.documents, record.home, record.addresses) = Default::default();
+                }
+                Source::Hub(record.to_pieces().into_iter())
+            }
             BackupPart::Rows(id) => {
                 let reader = reader(*id).await?;
                 let export = blocking::run(move || reader.backup_rows()).await.ok()?;
@@ -200,6 +164,9 @@ impl Hub {
             unit: meta.units.get(&self.id())?.without_placement(),
             certificate: meta.certificates.get(&self.id()).cloned(),
             routing: meta.routing.get(&self.id()).cloned(),
+            documents: meta.documents.get(&self.id()).cloned().unwrap_or_default(),
+            home: meta.homes.get(&self.id()).cloned().unwrap_or_default(),
+            addresses: meta.addresses_of(self.id()).map(|(ip, _)| ip).collect(),
         })
     }
 }
@@ -235,7 +202,7 @@ impl Source {
 
     fn next_piece(&mut self) -> Result<Option<Bytes>, PartitionError> {
         match self {
-            Source::Hub(record) => Ok(record.take()),
+            Source::Hub(pieces) => Ok(pieces.next()),
             Source::Rows(export) => export.next_chunk(),
             Source::Events(reader, range) => {
                 let page = reader.backup_events(range.clone(), PAGE_BYTES)?;

@@ -6,6 +6,7 @@
 //!                        hosting ◄─────────┤ opens and closes partition replicas
 //!                        membership ◄──────┤ leaders fit voters to placement, leadership to plan
 //!                        failover ◄── links│ campaigns when a leader's link breaks
+//!                        scrub ◄───────────┤ leaders compare the rows of their replicas
 //!                        moves ◄───────────┤ the meta leader ends each phase of a move
 //!                        addresses ◄───────┘ holders renew their rights; the meta leader replaces lost ones
 //! ```
@@ -34,8 +35,8 @@ use crate::storage_error::StorageError;
 use crate::time::{Clocks, ClusterClock};
 use crate::transport::Transport;
 use crate::{
-    addresses, blocking, bootstrap, clock_sync, failover, health, hosting, maintenance, membership,
-    moves,
+    addresses, blocking, bootstrap, clock_sync, divergence, failover, health, hosting, maintenance,
+    membership, moves, scrub,
 };
 
 /// Why a node cannot take part.
@@ -115,6 +116,8 @@ impl Cluster {
                 last_led: Mutex::default(),
                 server_certificates: Mutex::default(),
                 addresses: Default::default(),
+                hosting: Default::default(),
+                was_called: Default::default(),
                 failed: watch::channel(None).0,
                 stop: CancellationToken::new(),
                 config,
@@ -212,8 +215,9 @@ fn check(config: &ClusterSettings) -> Result<(), StartError> {
 // === impl Shared ===
 
 impl Shared {
-    async fn open_meta(&self, machine: MetaMachine) -> std::io::Result<()> {
+    async fn open_meta(self: &Arc<Shared>, machine: MetaMachine) -> std::io::Result<()> {
         let group = self.open_group(META_GROUP, Machine::Meta(machine)).await?;
+        divergence::watch(self, &group);
         // The one place that sets it.
         let _ = self.meta.set(group);
         Ok(())
@@ -234,6 +238,7 @@ impl Shared {
         self.spawn(maintenance::watch_storage(self.clone()));
         self.spawn(health::run(self.clone()));
         self.spawn(failover::watch_links(self.clone()));
+        self.spawn(scrub::run(self.clone()));
         self.spawn(moves::run(self.clone()));
         self.spawn(addresses::replace_lost_holders(self.clone()));
     }

@@ -53,7 +53,9 @@ pub enum ComparisonError {
     #[error("no replica of partition {0} answers")]
     Silent(PartitionId),
     /// They never were at the same entry.
-    #[error("so much is written to partition {0} that its replicas were never at the same entry")]
+    #[error(
+        "the replicas of partition {0} were never at the same entry: one of them is behind, or too much is written"
+    )]
     Restless(PartitionId),
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -19,6 +19,7 @@ use crate::config::{ClusterSettings, RaftTimings};
 use crate::confirm::{Claim, Confirmer};
 use crate::raft::Raft;
 use crate::raft::encoding::term_of;
+use crate::raft::guard::HistoryGuard;
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::Machine;
 use crate::raft::network::PeerFactory;
@@ -54,6 +55,9 @@ pub(crate) struct Group {
     /// election.
     pub(crate) promised: Option<LogId>,
     pub(crate) log: LogStore,
+    pub(crate) guard: Arc<HistoryGuard>,
+    /// Whether readers may use it: its history has been compared with those of its peers, and none contradicts it.
+    pub(crate) is_trusted: Arc<AtomicBool>,
     /// Up to where its log can be purged.
     pub(crate) flushed: Flushed,
     /// The last term in which it was told to hand over, and from then on wrote no more.
@@ -130,10 +134,17 @@ impl Group {
         let flushed = Flushed::default();
         let state_machine = StateMachine::new(machine, storage.staging.clone(), flushed.clone());
         let machine_dropped = state_machine.dropped.clone();
+        let guard = HistoryGuard::new(
+            id,
+            host.network.clone(),
+            log.clone(),
+            host.config.newest_level,
+        );
         let peers = PeerFactory {
             group: id,
             network: host.network.clone(),
             log: log.clone(),
+            guard: guard.clone(),
         };
         let raft = Raft::new(
             host.config.me().get(),
@@ -155,7 +166,9 @@ impl Group {
             raft,
             role,
             promised,
+            is_trusted: Arc::new(AtomicBool::new(log.is_empty())),
             log,
+            guard,
             flushed,
             handed_over: Arc::default(),
             me: host.config.me(),
@@ -249,6 +262,23 @@ impl Group {
     pub(crate) fn known_leader(&self) -> Option<NodeId> {
         let metrics = self.raft.server_metrics();
         metrics.borrow_watched().current_leader.map(NodeId)
+    }
+
+    /// The sets of voters of its newest membership: two while they change. Asks the core, because a replica that was
+    /// just opened has published nothing yet.
+    pub(crate) async fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
+        let look = |state: &RaftState<TypeConfig>| {
+            state
+                .membership_state
+                .effective()
+                .get_joint_config()
+                .clone()
+        };
+        self.raft.with_raft_state(look).await.unwrap_or_default()
+    }
+
+    pub(crate) fn may_serve(&self) -> bool {
+        self.is_trusted.load(Ordering::Relaxed)
     }
 
     pub(crate) fn voters(&self) -> Vec<NodeId> {

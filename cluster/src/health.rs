@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -27,6 +28,11 @@ use crate::time::TimeSource;
 const EVERY: Duration = Duration::from_millis(500);
 /// An election takes less. All nodes are without a leader then, and a load balancer must not turn away from all.
 const ELECTION: Duration = Duration::from_millis(1500);
+
+/// Peers call once a second, and dial again as often.
+const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often the log says that no peer reaches this node.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Whether a node serves, and if not, what it waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +83,11 @@ impl Cluster {
             waiting_for.push("the cluster to be formed".to_owned());
         } else if !announced(shared) {
             waiting_for.push("the cluster to take this node in".to_owned());
+        }
+        // Everything else follows from it.
+        if let Some(reason) = shared.not_reached() {
+            waiting_for.insert(0, reason);
+            return Readiness { waiting_for };
         }
         if self.clocks().source == TimeSource::None {
             waiting_for.push("the clocks of a majority of the nodes".to_owned());
@@ -161,6 +172,26 @@ impl Shared {
             && replica.is_none_or(|replica| replica.inner.opened.elapsed() < FIRST_ELECTIONS)
     }
 
+    /// Says so when this node reaches its peers and none of them reaches it, as on a machine with a new IP address.
+    fn not_reached(&self) -> Option<String> {
+        if self.was_called.load(Ordering::Relaxed) {
+            return None;
+        }
+        let meta = self.meta_state();
+        let mut links = meta
+            .nodes
+            .keys()
+            .filter_map(|node| self.network.up_since(*node));
+        links
+            .any(|since| since.elapsed() > CALL_BACK_TIMEOUT)
+            .then_some(())?;
+        let address = self.config.advertised();
+        Some(format!(
+            "a connection from another node: the others look for this node at {address}; if the machine has another \
+             address now, correct cluster.advertise and cluster.listen, else look at its firewall"
+        ))
+    }
+
     /// Says so when too few of the nodes are in reach for anything to be written.
     fn lost_majority(&self) -> Option<String> {
         let group = self.meta_group()?;
@@ -180,11 +211,18 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tick = tokio::time::interval(EVERY);
     let mut meta = shared.meta_state();
     let mut links = shared.network.links();
+    let mut warned: Option<Instant> = None;
     loop {
         tokio::select! {
             biased;
             Ok(()) = links.changed() => {}
             _ = tick.tick() => {}
+        }
+        if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
+            && let Some(reason) = shared.not_reached()
+        {
+            tracing::warn!("waiting for {reason}");
+            warned = Some(Instant::now());
         }
         let before = std::mem::replace(&mut meta, shared.meta_state());
         for (id, record) in &before.units {
@@ -221,6 +259,10 @@ fn measure_hub(shared: &Shared, unit: &HostedUnit, record: &UnitRecord) {
     });
     let hub = &record.settings.configuration;
     metrics::partitions(&hub.name, record.placement.len(), led.len(), behind.sum());
+    let differing = led
+        .iter()
+        .filter(|partition| !partition.inner.scrub.lock().difference.is_empty());
+    metrics::partitions_differing(&hub.name, differing.count());
     let identities = led.iter().map(|partition| {
         let counted = partition.reader().statistics();
         counted.total + counted.modules

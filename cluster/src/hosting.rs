@@ -25,6 +25,7 @@ use tokio::sync::watch;
 use self::eraser::Eraser;
 use crate::blocking;
 use crate::bootstrap;
+use crate::divergence;
 use crate::group::{Group, Role};
 use crate::hosted_unit::HostedUnit;
 use crate::ids::{FIRST_UNIT, partition_group};
@@ -58,6 +59,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         shared.update_peers();
         let state = meta.borrow_and_update().clone();
+        let hosting = shared.hosting.lock().await;
         eraser.stop_deleted_hubs(&shared, &state).await;
         if bootstrap::announced(&shared) {
             shared
@@ -78,6 +80,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 }
             }
         }
+        drop(hosting);
         tokio::select! {
             changed = meta.changed() => if changed.is_err() { return },
             _ = tick.tick() => {}
@@ -94,7 +97,7 @@ enum Presence {
 
 /// Fails with the reason why the node must end.
 async fn reconcile(
-    shared: &Shared,
+    shared: &Arc<Shared>,
     meta: &MetaState,
     unit: &HostedUnit,
     record: &UnitRecord,
@@ -133,13 +136,13 @@ async fn reconcile(
     Ok(presence)
 }
 
-fn log_of(shared: &Shared, group: GroupId) -> io::Result<LogStore> {
+pub(crate) fn log_of(shared: &Shared, group: GroupId) -> io::Result<LogStore> {
     let log = shared.storage.log.group(group).map_err(io::Error::other)?;
     Ok(LogStore::new(log))
 }
 
 async fn open(
-    shared: &Shared,
+    shared: &Arc<Shared>,
     unit: &HostedUnit,
     id: PartitionId,
     initial: Vec<NodeId>,
@@ -156,12 +159,18 @@ async fn open(
         ..PartitionSettings::default()
     };
     let store = shared.storage.state.clone();
-    let partition = blocking::run(move || Partition::open(store, group_id, id, settings))
-        .await?
-        .map_err(io::Error::other)?;
+    let first_event = shared.meta_state().first_events.get(&unit.id).copied();
+    let opened = blocking::run(move || {
+        if let Some(first) = first_event {
+            roost_partition::begin_stream_at(&store, group_id, id, first)?;
+        }
+        Partition::open(store, group_id, id, settings)
+    });
+    let partition = opened.await?.map_err(io::Error::other)?;
     let reader = partition.reader();
     let machine = Machine::Partition(Box::new(partition));
     let group = shared.open_group(group_id, machine).await?;
+    divergence::watch(shared, &group);
     let proposer = Proposer::start(
         group.raft.clone(),
         unit.id,
@@ -177,6 +186,7 @@ async fn open(
         proposer,
         appended,
         health: ReplicaHealth::default(),
+        scrub: Default::default(),
         opened: tokio::time::Instant::now(),
     };
     unit.insert_replica(PartitionHandle {
@@ -209,7 +219,7 @@ async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>
 /// A first voter that has voted and has no entry knows no voters, so it stands for no election, and Raft refuses to
 /// initialize it. If its candidate is gone, it gets the first entry behind Raft's back; its vote stays.
 async fn begin_if_stranded(
-    shared: &Shared,
+    shared: &Arc<Shared>,
     unit: &HostedUnit,
     partition: &PartitionHandle,
     initial: &[NodeId],
@@ -262,7 +272,7 @@ async fn close_when_released(shared: &Shared, unit: &HostedUnit, partition: Part
 }
 
 /// Returns when the replica writes no more, so that its data can be removed.
-async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: &PartitionHandle) {
+pub(crate) async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: &PartitionHandle) {
     let group = &partition.inner.group;
     unit.remove_replica(partition.id());
     shared.server.remove(group.id);

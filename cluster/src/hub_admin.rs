@@ -81,9 +81,18 @@ impl Cluster {
         self.shared
             .meta_state()
             .check_majorities(&unit, &home, is_up)?;
-        self.change_hubs(match home.is_empty() {
-            true => MetaCommand::CreateUnit(Box::new(unit)),
-            false => MetaCommand::Placement(PlacementCommand::CreateUnitOn(Box::new(unit), home)),
+        let unit = Box::new(unit);
+        self.change_hubs(if self.shared.meta_state().level >= Level::DOCUMENTS {
+            let first_event = roost_partition::first_event_at(self.clock().now());
+            MetaCommand::Placement(PlacementCommand::CreateNumberedUnit {
+                unit,
+                home,
+                first_event,
+            })
+        } else if home.is_empty() {
+            MetaCommand::CreateUnit(unit)
+        } else {
+            MetaCommand::Placement(PlacementCommand::CreateUnitOn(unit, home))
         })
         .await?;
         let lagging =
@@ -93,10 +102,7 @@ impl Cluster {
             .meta_state()
             .hub_named(name.as_str())
             .ok_or_else(lagging)?;
-        if timeout(FIRST_ELECTIONS, self.shared.await_leaders(id))
-            .await
-            .is_err()
-        {
+        if !self.shared.await_leaders(id, FIRST_ELECTIONS).await {
             tracing::warn!(hub = %name, "some partitions of the new hub have no leader yet");
         }
         Ok(id)
@@ -129,6 +135,21 @@ impl Cluster {
     ) -> Result<(), HubAdminError> {
         self.change_hubs(MetaCommand::SetCertificate(id, certificate))
             .await
+    }
+
+    /// Adds to a refusal for a name that is taken which hub has it, and how to free it. Only the cluster's operator may
+    /// learn the names of other hubs.
+    pub fn name_the_holder(&self, error: HubAdminError) -> HubAdminError {
+        let HubAdminError::Rejected(MetaRejection::NameTaken(name)) = &error else {
+            return error;
+        };
+        let meta = self.shared.meta_state();
+        match meta.hub_named(name).map(|unit| meta.hub_label(unit)) {
+            Some(holder) if holder != *name => HubAdminError::Impossible(format!(
+                "{error}: it is an alias of {holder}, and `roost hub alias remove {name}` takes it away"
+            )),
+            _ => error,
+        }
     }
 
     /// Checks that the cluster works at a level.
@@ -177,7 +198,12 @@ impl Shared {
         tokio::join!(here, join_all(peers.copied().map(ask)));
     }
 
-    async fn await_leaders(&self, id: UnitId) {
+    /// Whether every partition of a hub has a leader with a majority within this time.
+    pub(crate) async fn await_leaders(&self, id: UnitId, limit: Duration) -> bool {
+        timeout(limit, self.until_led(id)).await.is_ok()
+    }
+
+    async fn until_led(&self, id: UnitId) {
         loop {
             let meta = self.meta_state();
             let answers = self

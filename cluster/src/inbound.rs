@@ -1,18 +1,22 @@
 //! Dispatches the calls and streams of peers by their kind.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use roost_engine::GroupId;
 use roost_model::{Level, NodeId};
 
+use crate::peer_call::serve;
 use crate::reading::barrier;
+use crate::recovery::hub_rescue;
 use crate::refusal::{MALFORMED, NOT_READY, refused};
 use crate::rpc::{Acceptor, Refused, Responder, Stream};
 use crate::shared::{Cluster, Shared};
 use crate::{
-    addresses, backup, bootstrap, clock_sync, comparing, confirm, failover, hosting, hub_admin,
-    membership, message_kinds, moves, removal, server_certificates, usage,
+    addresses, backup, bootstrap, clock_sync, comparing, confirm, divergence, failover, hosting,
+    hub_admin, membership, message_kinds, moves, removal, report, scrub, server_certificates,
+    usage,
 };
 
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
@@ -27,6 +31,7 @@ impl Acceptor for Inbound {
         let Some(shared) = self.shared.upgrade() else {
             return reply.send(Err(refused(NOT_READY, "the node is stopping")));
         };
+        shared.was_called.store(true, Ordering::Relaxed);
         let answer = match kind {
             message_kinds::RELEASED => hosting::answer_released(&shared, from, payload),
             message_kinds::CONFIRM => confirm::answer_claims(&shared.server, from, payload),
@@ -53,6 +58,7 @@ impl Acceptor for Inbound {
         let Some(shared) = self.shared.upgrade() else {
             return;
         };
+        shared.was_called.store(true, Ordering::Relaxed);
         let server = shared.server.clone();
         match kind {
             message_kinds::APPEND_STREAM => {
@@ -94,6 +100,12 @@ async fn answer_slow_call(
         message_kinds::AWAIT_REVISION => hub_admin::answer_await_revision(shared, payload).await,
         message_kinds::USAGE => usage::answer_usage(shared, payload).await,
         message_kinds::ADDRESSES => addresses::answer(shared, from, payload).await,
+        message_kinds::HISTORY => {
+            serve(payload, |call| divergence::answer(shared, from, call)).await
+        }
+        message_kinds::REPORT => serve(payload, |call| report::answer(shared, call)).await,
+        message_kinds::SCRUB => serve(payload, |call| scrub::answer(shared, call)).await,
+        message_kinds::FORK => serve(payload, |call| hub_rescue::answer(shared, call)).await,
         _ => {
             let lost = |node| node != shared.me && !shared.network.is_up(node);
             shared.server.call(kind, payload, lost).await

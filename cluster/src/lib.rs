@@ -15,6 +15,7 @@ mod cluster;
 mod comparing;
 mod config;
 mod confirm;
+mod divergence;
 mod failover;
 mod group;
 mod health;
@@ -35,9 +36,11 @@ mod metrics;
 mod moves;
 mod node_jitter;
 mod partition;
+mod peer_call;
 mod placement;
 mod propose;
 mod proposer;
+mod quorum_loss;
 mod raft;
 mod reading;
 pub mod recovery;
@@ -45,8 +48,10 @@ mod refusal;
 mod released;
 mod removal;
 mod replica_health;
+mod report;
 mod routing;
 pub mod rpc;
+mod scrub;
 mod server_certificates;
 mod service;
 mod shared;
@@ -61,7 +66,7 @@ mod upgrade;
 mod usage;
 
 pub use addresses::{ADDRESS_RIGHT, AddressStatus};
-pub use backup::{BackupPart, BackupUnavailable, HubRecord};
+pub use backup::{BackupPart, BackupUnavailable, HubRecord, HubRecordReader, InvalidHubRecord};
 pub use clock::{Clock, SystemClock};
 pub use cluster::StartError;
 pub use comparing::{Comparison, ComparisonError};
@@ -74,9 +79,9 @@ pub use ids::{FIRST_UNIT, partition_group};
 pub use joining::JoinError;
 pub use keeper::{AddressKeeper, ClientConnection, KeeperError, Kept, MAX_LISTED_CONNECTIONS};
 pub use meta::{
-    AccessCommand, AddressCommand, AddressRecord, HubCertificate, HubSettings, MetaCommand,
-    MetaOutcome, MetaRejection, MetaState, Move, MovePhase, NewUnit, NodeRecord, PlacementCommand,
-    UnitRecord, Usage,
+    AccessCommand, AddressCommand, AddressRecord, Documents, HubCertificate, HubSettings,
+    MetaCommand, MetaOutcome, MetaRejection, MetaState, Move, MovePhase, NewUnit, NodeRecord,
+    PlacementCommand, Reservation, RestoreCommand, RestoredUnit, UnitRecord, Usage,
 };
 pub use moves::{DEFAULT_MOVE_RATE, MoveProgress};
 pub use partition::PartitionHandle;

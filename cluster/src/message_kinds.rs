@@ -1,4 +1,6 @@
 //! The one registry of what travels between nodes. A number is never given to something else.
+//!
+//! A new call implements [`PeerCall`](crate::peer_call::PeerCall), which names its level.
 
 /// Call: a vote request of a group.
 pub(crate) const VOTE: u8 = 1;
@@ -38,6 +40,14 @@ pub(crate) const SERVER_CERTIFICATES: u8 = 18;
 pub(crate) const USAGE: u8 = 19;
 /// Call: a question about the addresses of hubs. Since level 4.
 pub(crate) const ADDRESSES: u8 = 20;
+/// Call: does the peer's log of a group agree with the caller's?
+pub(crate) const HISTORY: u8 = 21;
+/// Call: the peer's release, disk and replicas.
+pub(crate) const REPORT: u8 = 22;
+/// Call: the checksum of a slice of the peer's replica.
+pub(crate) const SCRUB: u8 = 23;
+/// Call: the peer is to let a partition go on from its replica.
+pub(crate) const FORK: u8 = 24;
 
 /// Stream: append requests of a group and their answers, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

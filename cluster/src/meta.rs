@@ -5,6 +5,7 @@
 
 mod access;
 mod command;
+mod documents;
 mod machine;
 mod outcome;
 mod records;
@@ -15,11 +16,14 @@ mod state;
 mod version;
 
 pub use access::AccessCommand;
-pub use command::{AddressCommand, MetaCommand, NewUnit, PlacementCommand};
+pub use command::{
+    AddressCommand, MetaCommand, NewUnit, PlacementCommand, RestoreCommand, RestoredUnit,
+};
+pub use documents::Documents;
 pub(crate) use machine::{MetaMachine, decode_command, encode_command};
 pub(crate) use outcome::UPGRADE_UNFINISHED;
 pub use outcome::{MetaOutcome, MetaRejection};
-pub use records::{AddressRecord, Move, MovePhase, Usage};
+pub use records::{AddressRecord, Move, MovePhase, Reservation, Usage};
 pub use settings::{HubCertificate, HubSettings};
 pub use state::{MetaState, NodeRecord, UnitRecord};
 pub(crate) use version::{VERSION, decode_since, version_of};

@@ -87,6 +87,16 @@ fn describe_hub() {
         "copies of the partitions that this node leads that are missing, away or behind"
     );
     describe_gauge!(
+        "roost_partitions_differing",
+        Unit::Count,
+        "partitions that this node leads and whose replicas hold different rows"
+    );
+    describe_counter!(
+        "roost_scrub_passes_total",
+        Unit::Count,
+        "times that this node has finished comparing all rows of a partition's replicas"
+    );
+    describe_gauge!(
         "roost_nodes_down",
         Unit::Count,
         "nodes of the cluster that this node cannot reach"
@@ -164,6 +174,14 @@ pub(crate) fn partitions(hub: &HubName, all: usize, led: usize, copies_behind: u
     gauge!("roost_copies_behind", &hub).set(copies_behind as f64);
 }
 
+pub(crate) fn partitions_differing(hub: &HubName, count: usize) {
+    gauge!("roost_partitions_differing", "hub" => hub.to_string()).set(count as f64);
+}
+
+pub(crate) fn scrub_pass_finished(hub: String) {
+    counter!("roost_scrub_passes_total", "hub" => hub).increment(1);
+}
+
 pub(crate) fn identities(hub: &HubName, led: u64, allowed: u64) {
     let hub = [("hub", hub.to_string())];
     gauge!("roost_identities", &hub).set(led as f64);
@@ -205,6 +223,7 @@ pub(crate) fn snapshot_bytes_received(bytes: u64) {
 /// Zeroes the gauges of a name that no hub has any more: an alert on them would never end.
 pub(crate) fn forget_hub(hub: &HubName, partition_count: u16) {
     partitions(hub, 0, 0, 0);
+    partitions_differing(hub, 0);
     identities(hub, 0, 0);
     addresses(hub, Vec::new());
     moving(hub, false);

@@ -32,13 +32,15 @@ use crate::usage::NodeUsage;
 pub const DEFAULT_MOVE_RATE: u64 = 50_000_000;
 /// A new node needs this much more room than the replicas have that it gets.
 const HEADROOM: f64 = 1.1;
+/// For elections that are under way when a move is asked for.
+const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_millis(250);
 
 // === impl Cluster ===
 
 impl Cluster {
     /// Begins to move a hub to these nodes, or to spread it over all if there are none. Each new node takes in `rate`
-    /// bytes a second at most.
+    /// bytes a second at most. A hub that lives on these nodes already is only confined to them.
     ///
     /// # Errors
     /// [`HubAdminError`], as when a new node is down, lacks room, or none could hold an address of the hub.
@@ -51,9 +53,20 @@ impl Cluster {
         let shared = self.shared();
         self.require_level(Level::MOVES).await?;
         shared.record_usage().await;
-        let command = MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate });
         let mut planned = MetaState::clone(&shared.meta_state());
+        if planned.would_only_confine(unit, &to) {
+            return self
+                .change_hubs(MetaCommand::Placement(PlacementCommand::SetHome(unit, to)))
+                .await;
+        }
+        let command = MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate });
         planned.try_apply(command.clone())?;
+        if !shared.await_leaders(unit, LEADERS_TIMEOUT).await {
+            return Err(HubAdminError::Impossible(format!(
+                "some partitions of {} have no leader, and only a leader can copy one: `roost cluster status` says what to do",
+                planned.hub_label(unit)
+            )));
+        }
         if let Some(moving) = &planned.moving {
             check_room(&planned, moving, &shared.ask_usage(Some(unit)).await)?;
             if !moving.to.is_empty() {
@@ -63,6 +76,17 @@ impl Cluster {
             }
         }
         self.change_hubs(command).await
+    }
+
+    /// Changes the bytes a second of a move that is under way.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when the hub is not moving.
+    pub async fn set_move_rate(&self, unit: UnitId, rate: u64) -> Result<(), HubAdminError> {
+        self.change_hubs(MetaCommand::Placement(PlacementCommand::SetRate(
+            unit, rate,
+        )))
+        .await
     }
 
     /// Gives a move up. The new nodes drop what they have.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use roost_model::{PartitionId, SequenceNumber, UnitId};
-use roost_partition::{AppendEvents, Command, Outcome, Reader};
+use parking_lot::Mutex;
+use roost_model::{NodeId, PartitionId, SequenceNumber, UnitId};
+use roost_partition::{AppendEvents, Command, Outcome, Reader, RowCursor};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -26,7 +27,19 @@ pub(crate) struct Hosted {
     pub(crate) proposer: Proposer,
     pub(crate) appended: watch::Receiver<SequenceNumber>,
     pub(crate) health: ReplicaHealth,
+    pub(crate) scrub: Mutex<ScrubState>,
     pub(crate) opened: Instant,
+}
+
+/// How far the background comparison of a partition's replicas has come.
+#[derive(Debug, Default)]
+pub(crate) struct ScrubState {
+    /// Followers note it, too, so that the next leader goes on from there.
+    pub(crate) cursor: RowCursor,
+    /// The nodes by the checksum that they have for the slice at the cursor; empty unless these differ.
+    pub(crate) difference: Vec<Vec<NodeId>>,
+    /// When the last pass ended.
+    pub(crate) finished: Option<Instant>,
 }
 
 // === impl PartitionHandle ===

@@ -11,6 +11,7 @@ use crate::message_kinds;
 use crate::meta::{
     MetaCommand, MetaOutcome, MetaRejection, MetaState, decode_command, encode_command,
 };
+use crate::proposer::MAX_PROPOSAL_BYTES;
 use crate::raft::types::{Proposal, Reply};
 use crate::refusal::{MALFORMED, NOT_LEADER, NOT_READY, UNCERTAIN, refused};
 use crate::rpc::{CallError, Refused};
@@ -60,7 +61,7 @@ impl Shared {
         matches!(met, Ok(Ok(_)))
     }
 
-    /// The one way into the meta group's log, so the one place that checks a command's level.
+    /// The one way into the meta group's log, so the one place that checks a command's level and size.
     pub(crate) async fn propose_meta(
         &self,
         command: MetaCommand,
@@ -72,7 +73,15 @@ impl Shared {
         {
             return Ok(MetaOutcome::Rejected(MetaRejection::UpgradeUnfinished));
         }
+        if let Err(refusal) = self.meta_state().check_growth_before_upgrade(&command) {
+            return Ok(MetaOutcome::Rejected(refusal));
+        }
         let payload = encode_command(&command);
+        if payload.len() > MAX_PROPOSAL_BYTES {
+            return Ok(MetaOutcome::Rejected(MetaRejection::CommandTooLarge(
+                payload.len(),
+            )));
+        }
         let deadline = Instant::now() + DEADLINE;
         // Why an earlier attempt may have been written.
         let mut doubt = None;

@@ -10,6 +10,8 @@
 //! No openraft type reaches the wire or the disk: [`encoding`] owns both formats.
 
 pub(crate) mod encoding;
+pub(crate) mod guard;
+mod history;
 pub(crate) mod log_store;
 pub(crate) mod machine;
 pub(crate) mod network;

@@ -41,6 +41,7 @@ impl Hub {
         if !stays || !local.inner.group.voters().contains(&shared.me) {
             return None;
         }
+        local.inner.group.may_serve().then_some(())?;
         let progress = progress(shared, &local)?;
         let in_touch = local.inner.health.is_fit(progress, Instant::now());
         (in_touch || fitness == Fitness::Whole).then_some(local)

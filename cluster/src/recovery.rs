@@ -8,21 +8,30 @@
 //!
 //! Other nodes come with empty folders and are sent copies, as any new node is. The cluster has a new identity, so no
 //! node of the old one links with it.
+//!
+//! A single hub is restored ([`HubRestore`]) or rescued ([`HubRescue`]) in the same way while its cluster runs.
 
 mod founding;
+pub(crate) mod hub_rescue;
+mod hub_restore;
 mod rescue;
 mod restore;
+mod row_writer;
 mod survivor;
 
 use std::io;
 use std::path::PathBuf;
 
 use roost_engine::EngineError;
+use roost_model::{NodeId, PartitionId};
 use roost_partition::PartitionError;
 
+use crate::hub_admin::HubAdminError;
 use crate::meta::MetaRejection;
 use crate::storage_error::StorageError;
 
+pub use hub_rescue::{HubRescue, RescuedPartition};
+pub use hub_restore::HubRestore;
 pub use rescue::Rescue;
 pub use restore::Restore;
 pub use survivor::{Completeness, StoredReplica};
@@ -49,6 +58,15 @@ pub enum RecoveryError {
     /// The hubs of several backups do not fit one cluster.
     #[error(transparent)]
     Rejected(#[from] MetaRejection),
+    /// The backup's counters do not fit its rows.
+    #[error("partition {0} of the backup is inconsistent: {1}")]
+    Inconsistent(PartitionId, String),
+    /// A restore into a running node must leave it room to work.
+    #[error("node {0} has too little free disk space for the hub")]
+    NoRoom(NodeId),
+    /// The running cluster has refused, or cannot be asked.
+    #[error(transparent)]
+    Cluster(#[from] HubAdminError),
     /// A folder cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),

@@ -18,16 +18,20 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_engine::GroupId;
 use roost_model::{NodeId, codec};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::group::Group;
-use crate::ids::META_GROUP;
+use crate::ids::{META_GROUP, partition_of_group};
 use crate::membership;
 use crate::message_kinds;
 use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
 use crate::propose::MetaUnavailable;
+use crate::quorum_loss::QuorumLoss;
+use crate::report::{ReplicaReport, Reports};
 use crate::shared::{Cluster, Shared};
+use crate::status::list_nodes;
 
 const VERSION: u8 = 1;
 /// For elections that are under way, and voters that are just being changed.
@@ -62,6 +66,16 @@ pub enum RemovalError {
         "{0} has no leader at the moment, so nobody can tell whether it can do without the node"
     )]
     NoLeader(String),
+    /// A partition in which the node has a part has lost its quorum.
+    #[error(
+        "{group} has lost its quorum, so it cannot replace a replica: bring {down} back; if the data there is gone for \
+         good, run `roost hub rescue {hub}`"
+    )]
+    NoQuorum {
+        group: String,
+        hub: String,
+        down: String,
+    },
 }
 
 /// A leader's report on its group.
@@ -93,7 +107,9 @@ impl Cluster {
                 Err(error) => error,
             };
             let may_pass = match &error {
-                RemovalError::NeedsIt { .. } | RemovalError::NoLeader(_) => true,
+                RemovalError::NeedsIt { .. }
+                | RemovalError::NoLeader(_)
+                | RemovalError::NoQuorum { .. } => true,
                 RemovalError::Rejected(rejection) => *rejection == MetaRejection::AnotherRemoval,
                 RemovalError::Unavailable(_) => false,
             };
@@ -114,10 +130,10 @@ impl Shared {
         // The meta group itself refuses an unknown node, and the last one.
         if meta.nodes.contains_key(&node) && meta.nodes.len() > 1 {
             let staying: BTreeSet<NodeId> = meta.nodes.keys().copied().collect();
-            let led = self.ask_leaders(&staying).await;
+            let (led, reports) = tokio::join!(self.ask_leaders(&staying), self.ask_reports());
             let led = led.into_iter().flat_map(|(_, led)| led);
             let led = led.map(|led| (led.group, led)).collect();
-            check_dispensable(node, &staying, &meta, &led)?;
+            check_dispensable(node, &staying, &meta, &led, &reports)?;
         }
         let command = MetaCommand::Remove { node, after };
         match self.propose_meta(command).await {
@@ -190,10 +206,12 @@ pub(crate) fn check_dispensable(
     staying: &BTreeSet<NodeId>,
     meta: &MetaState,
     led: &BTreeMap<u32, Led>,
+    reports: &Reports,
 ) -> Result<(), RemovalError> {
     for group in std::iter::once(META_GROUP).chain(meta.partition_groups()) {
         let Some(led) = led.get(&group.0) else {
-            return Err(RemovalError::NoLeader(meta.group_name(group)));
+            check_leaderless(node, group, meta, reports)?;
+            continue;
         };
         let others: BTreeSet<NodeId> = led
             .reached
@@ -217,6 +235,46 @@ pub(crate) fn check_dispensable(
     Ok(())
 }
 
+/// A group without a leader can do without a node that neither has nor is to have a replica of it, as far as its
+/// running replicas know.
+fn check_leaderless(
+    node: NodeId,
+    group: GroupId,
+    meta: &MetaState,
+    reports: &Reports,
+) -> Result<(), RemovalError> {
+    let no_leader = || RemovalError::NoLeader(meta.group_name(group));
+    let (unit, partition) = partition_of_group(group).ok_or_else(no_leader)?;
+    let is_involved = |(holder, replica): (NodeId, &ReplicaReport)| {
+        holder == node
+            || replica
+                .voters
+                .iter()
+                .any(|voters| voters.contains(&node.get()))
+    };
+    let losses = QuorumLoss::find(meta, reports);
+    let loss = losses
+        .into_iter()
+        .find(|loss| (loss.unit, loss.partition) == (unit, partition));
+    let is_known = reports.best(group).is_some() || (loss.is_some() && !reports.0.is_empty());
+    if is_known
+        && !meta.members(unit, partition).contains(&node)
+        && !reports.replicas(group).any(is_involved)
+    {
+        return Ok(());
+    }
+    Err(
+        match loss.filter(|loss| !reports.0.is_empty() && !loss.down.is_empty()) {
+            Some(loss) => RemovalError::NoQuorum {
+                group: meta.group_name(group),
+                hub: meta.hub_label(unit),
+                down: list_nodes(loss.down),
+            },
+            None => no_leader(),
+        },
+    )
+}
+
 fn list(nodes: &BTreeSet<NodeId>) -> String {
     if nodes.is_empty() {
         return "none".to_owned();
@@ -232,6 +290,16 @@ mod tests {
     use super::*;
     use crate::ids::{FIRST_UNIT, partition_group};
     use crate::meta::samples::with_hubs;
+
+    /// No node has answered with a report.
+    fn check_dispensable(
+        node: NodeId,
+        staying: &BTreeSet<NodeId>,
+        meta: &MetaState,
+        led: &BTreeMap<u32, Led>,
+    ) -> Result<(), RemovalError> {
+        super::check_dispensable(node, staying, meta, led, &Reports::default())
+    }
 
     fn nodes<const N: usize>(ids: [u64; N]) -> BTreeSet<NodeId> {
         ids.into_iter().map(NodeId).collect()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt as _;
@@ -60,6 +61,10 @@ pub(crate) struct Shared {
     /// The subject and the end of each certificate that this node shows to clients.
     pub(crate) server_certificates: Mutex<Vec<(String, Timestamp)>>,
     pub(crate) addresses: LocalAddresses,
+    /// Held while replicas are opened or closed.
+    pub(crate) hosting: tokio::sync::Mutex<()>,
+    /// Whether any peer has called this process. They dial the address that the meta state has for it.
+    pub(crate) was_called: AtomicBool,
     pub(crate) failed: watch::Sender<Option<String>>,
     pub(crate) stop: CancellationToken,
 }
@@ -157,8 +162,13 @@ impl Shared {
             confirmer: &self.confirmer,
         };
         let group = Group::open(id, machine, host).await?;
-        self.server
-            .insert(id, group.raft.clone(), group.log.clone(), group.promised);
+        self.server.insert(
+            id,
+            group.raft.clone(),
+            group.log.clone(),
+            group.promised,
+            group.guard.clone(),
+        );
         Ok(group)
     }
 

@@ -67,6 +67,10 @@ pub struct NodeStatus {
     pub newest_level: Option<u8>,
     /// Why the hub cannot do without it at the moment; null when it may be stopped.
     pub needed: Option<String>,
+    /// The version of its program; null when it cannot be reached.
+    pub release: Option<String>,
+    /// The free space on the disk of its data; null when it has not told.
+    pub free_bytes: Option<u64>,
 }
 
 /// One hub.
@@ -123,6 +127,25 @@ pub struct PartitionStatus {
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,
     /// By how much its newest event is dated in the future; null when the answering node holds no replica.
     pub dated_ahead_seconds: Option<f64>,
+}
+
+/// `node 2`, `nodes 1, 3`.
+pub(crate) fn list_nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
+    let ids = Vec::from_iter(nodes.into_iter().map(|node| node.to_string()));
+    let noun = if ids.len() == 1 { "node" } else { "nodes" };
+    format!("{noun} {}", ids.join(", "))
+}
+
+/// The sentence for replicas whose rows differ. `sides` are the nodes, grouped by what they hold.
+pub(crate) fn describe_difference(partition: &str, sides: &[Vec<NodeId>]) -> String {
+    let mut sides = sides.to_vec();
+    sides.sort_by_key(|side| std::cmp::Reverse(side.len()));
+    let advice = match sides.as_slice() {
+        [most, few] if most.len() > few.len() => format!("replace {}", list_nodes(few.clone())),
+        _ => "no majority tells which is right".to_owned(),
+    };
+    let sides = Vec::from_iter(sides.into_iter().map(list_nodes)).join(" against ");
+    format!("the replicas of {partition} differ ({sides}): {advice}")
 }
 
 // === impl ClusterStatus ===
@@ -217,6 +240,8 @@ impl Hub {
                 false => shared.network.newest_level(*node).map(|level| level.0),
             },
             needed: None,
+            release: None,
+            free_bytes: None,
         });
         let mut status = ClusterStatus {
             name: shared.config.name.clone(),

@@ -18,6 +18,8 @@ use crate::storage_error::StorageError;
 
 const VERSION: u8 = 1;
 const NODE_ROW: &[u8] = b"node";
+/// What was found, in a folder whose history a majority contradicts.
+const DIVERGED_ROW: &[u8] = b"diverged";
 pub(crate) const LOG: &str = "log";
 pub(crate) const STATE: &str = "state";
 
@@ -126,6 +128,7 @@ impl Storage {
         // Short entries are applied on the runtime's threads; with all of these waiting, peers take the node for dead.
         state.wrap_stalled_writes(|write| crate::blocking::here(write));
         check_release(&state, dir)?;
+        check_not_diverged(&state)?;
         let incarnation = next_incarnation(&state, dir, me)?;
         let start = Start::next(&state, incarnation)?;
         let storage = Storage {
@@ -157,6 +160,34 @@ pub(crate) fn check_release(state: &StateStore, dir: &Path) -> Result<(), Storag
         true => Err(StorageError::NewerRelease(dir.to_owned())),
         false => Ok(()),
     }
+}
+
+/// Lets every later start on this database fail. On disk when this returns.
+pub(crate) fn mark_diverged(state: &StateStore, finding: &str) -> Result<(), EngineError> {
+    let mut batch = Batch::default();
+    batch.put(
+        roost_partition::META_TABLE,
+        DIVERGED_ROW,
+        &codec::encode(VERSION, &finding),
+    );
+    state.write(batch)?;
+    state.flush()
+}
+
+/// For a database that founds a cluster of its own.
+pub(crate) fn clear_diverged(state: &StateStore) -> Result<(), EngineError> {
+    let mut batch = Batch::default();
+    batch.delete(roost_partition::META_TABLE, DIVERGED_ROW);
+    state.write(batch)
+}
+
+fn check_not_diverged(state: &StateStore) -> Result<(), StorageError> {
+    let row = state.get(roost_partition::META_TABLE, DIVERGED_ROW)?;
+    let Some((row, (node, _))) = row.zip(owner(state)?) else {
+        return Ok(());
+    };
+    let (_, finding) = codec::decode(VERSION, &row)?;
+    Err(StorageError::Diverged { node, finding })
 }
 
 /// The node that a state database belongs to, and its last start; none before the first one.

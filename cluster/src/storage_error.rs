@@ -30,6 +30,14 @@ pub enum StorageError {
          newer release"
     )]
     NewerRelease(PathBuf),
+    /// A majority has committed other entries than this node has applied.
+    #[error(
+        "the data of node {node} has diverged from the cluster's: {finding}. Another machine was probably rolled back, \
+         and this folder may hold acknowledged writes that the others have lost. Keep the folder, and replace the node: \
+         `roost cluster remove --id {node}`, then join with a new id and an empty folder. \
+         docs/operations/troubleshooting.md tells how to read those writes"
+    )]
+    Diverged { node: NodeId, finding: String },
     /// The node's row is not readable.
     #[error("the data directory is damaged: {0}")]
     Damaged(#[from] codec::CodecError),

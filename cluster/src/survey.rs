@@ -1,5 +1,7 @@
 //! The cluster's status as the leaders of all groups report it, with its problems.
 
+mod nodes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use roost_engine::GroupId;
@@ -28,8 +30,11 @@ impl Hub {
         let reachable = |node: &NodeId| shared.reaches(*node);
         let there: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
         let (mut leaders, mut led) = (BTreeMap::new(), BTreeMap::new());
-        let (answers, addresses) =
-            tokio::join!(shared.ask_leaders(&there), self.cluster().addresses());
+        let (answers, addresses, reports) = tokio::join!(
+            shared.ask_leaders(&there),
+            self.cluster().addresses(),
+            shared.ask_reports()
+        );
         for (node, groups) in answers {
             leaders.extend(groups.iter().map(|led| (led.group, node.get())));
             led.extend(groups.into_iter().map(|led| (led.group, led)));
@@ -43,7 +48,7 @@ impl Hub {
             partition.copies = voters.into_iter().map(NodeId::get).collect();
         }
         for node in status.nodes.iter_mut().filter(|node| node.reachable) {
-            let checked = check_dispensable(NodeId(node.id), &there, &meta, &led);
+            let checked = check_dispensable(NodeId(node.id), &there, &meta, &led, &reports);
             node.needed = checked.err().map(|error| error.to_string());
         }
         status.problems = problems(&status, &meta, &led);
@@ -57,6 +62,7 @@ impl Hub {
                 ))
             }));
         status.notes = notes(&status);
+        nodes::add_reports(&mut status, &meta, &reports);
         status
     }
 }
@@ -175,7 +181,7 @@ mod tests {
     use crate::time::TimeSource;
 
     /// Three nodes and one partition, all of it as it should be.
-    fn status() -> ClusterStatus {
+    pub(super) fn status() -> ClusterStatus {
         let node = |id| NodeStatus {
             id,
             address: String::new(),
@@ -186,6 +192,8 @@ mod tests {
             clock_offset_seconds: Some(0.01),
             newest_level: Some(2),
             needed: None,
+            release: None,
+            free_bytes: None,
         };
         let partition = PartitionStatus {
             id: 0,

@@ -13,9 +13,11 @@ mod fetch;
 mod frames;
 mod input;
 mod output;
+mod restoring;
 
-pub(crate) use contents::Found;
+pub(crate) use contents::{Backup, Found};
 pub(crate) use encryption::{Recipient, generate_key};
 pub(crate) use fetch::{Options, fetch};
-pub(crate) use input::InputArgs;
+pub(crate) use input::{InputArgs, read_frames};
 pub(crate) use output::Output;
+pub(crate) use restoring::adjust;

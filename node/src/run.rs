@@ -15,6 +15,7 @@ mod full_disk;
 mod hub;
 mod metrics;
 mod probes;
+mod restore;
 
 use std::sync::Arc;
 use std::time::Duration;

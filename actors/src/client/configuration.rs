@@ -1,11 +1,14 @@
-//! The hub's configuration.
+//! The hub's configuration, and its ceilings.
+
+use std::future::ready;
 
 use roost_cluster::{MetaCommand, MetaState};
+use roost_model::document::Ceilings;
 use roost_model::{ETag, ErrorCode, HubConfiguration, Precondition};
 use serde_json::{Map, Value};
 
 use super::HubClient;
-use crate::node::revocation::CATCH_UP;
+use super::documents::check_precondition;
 use crate::wire::error::HubError;
 
 impl HubClient {
@@ -33,49 +36,58 @@ impl HubClient {
         changes: &Map<String, Value>,
         precondition: Precondition,
     ) -> Result<(HubConfiguration, ETag), HubError> {
-        loop {
+        let unit = self.context.hub.id();
+        let version = |meta: &MetaState| meta.units.get(&unit).map(|hub| hub.settings.etag);
+        let prepare = || {
             let (before, read) = self.configuration()?;
-            if !precondition.allows(Some(read)) {
-                let reason = "the configuration has changed since it was read";
-                return Err(HubError::new(ErrorCode::PreconditionFailed, reason));
-            }
+            check_precondition(precondition, Some(read), "the configuration")?;
             let configuration = before
                 .changed(changes)
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
-            let command = MetaCommand::Configure {
-                unit: self.context.hub.id(),
-                configuration: Box::new(configuration),
-                read,
-            };
-            match self.revise(command).await {
-                Ok(()) => return self.configuration(),
-                // A concurrent change came first: retry on top of it.
-                Err(error) if error.code() == ErrorCode::PreconditionFailed => {
-                    let unit = self.context.hub.id();
-                    self.await_meta(|meta| {
-                        meta.units
-                            .get(&unit)
-                            .is_some_and(|hub| hub.settings.etag != read)
-                    })
-                    .await?;
-                }
-                Err(error) => return Err(error),
-            }
-        }
+            let configuration = Box::new(configuration);
+            Ok((
+                MetaCommand::Configure {
+                    unit,
+                    configuration,
+                    read,
+                },
+                (),
+            ))
+        };
+        self.compare_and_set(version, || ready(prepare())).await?;
+        self.configuration()
     }
 
-    /// Waits until this node's meta state has a change that another node has made.
-    pub(super) async fn await_meta(
-        &self,
-        has_change: impl Fn(&MetaState) -> bool,
-    ) -> Result<(), HubError> {
-        let mut meta = self.context.meta.clone();
-        let changed = meta.wait_for(|meta| has_change(meta));
-        match tokio::time::timeout(CATCH_UP, changed).await {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(HubError::unavailable(
-                "this node does not hear from the others",
-            )),
+    /// The highest retention and limits that the cluster's operator allows.
+    ///
+    /// # Errors
+    /// 500001 when the stored document cannot be read.
+    pub fn ceilings(&self) -> Result<Ceilings, HubError> {
+        Ok(self
+            .document("")?
+            .map(|(ceilings, _)| ceilings)
+            .unwrap_or_default())
+    }
+
+    /// Changes ceilings (see [`Ceilings::changed`]), and lowers the settings that are above them.
+    ///
+    /// # Errors
+    /// 400004 for an unknown setting or an invalid value; as [`HubClient::configure`].
+    pub async fn set_ceilings(&self, changes: &Map<String, Value>) -> Result<Ceilings, HubError> {
+        let change = |before: Option<Ceilings>| {
+            let changed = before.unwrap_or_default().changed(changes);
+            let changed = changed
+                .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+            Ok(Some(changed).filter(|ceilings| *ceilings != Ceilings::default()))
+        };
+        let ceilings = self
+            .update_document("", Precondition::None, change)
+            .await?
+            .unwrap_or_default();
+        let lowering = ceilings.lowering(&self.configuration()?.0);
+        if !lowering.is_empty() {
+            self.configure(&lowering, Precondition::None).await?;
         }
+        Ok(ceilings)
     }
 }

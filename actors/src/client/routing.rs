@@ -1,13 +1,15 @@
 //! The hub's routing, and the health of its endpoints.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use roost_cluster::MetaCommand;
+use roost_cluster::{MetaCommand, MetaState};
 use roost_model::routing::{EndpointKind, Health, HubRouting, InvalidRouting, Routing};
 use roost_model::{ErrorCode, Precondition};
 
 use super::HubClient;
+use super::documents::check_precondition;
 use crate::wire::error::HubError;
 use crate::wire::routing::{LaneReport, ReadLanes};
 
@@ -38,12 +40,11 @@ impl HubClient {
         document: Routing,
         precondition: Precondition,
     ) -> Result<Arc<HubRouting>, HubError> {
-        loop {
+        let unit = self.context.hub.id();
+        let version = |meta: &MetaState| meta.routing.get(&unit).map(|routing| routing.etag);
+        let prepare = || {
             let stored = self.routing();
-            if !precondition.allows(Some(stored.etag)) {
-                let reason = "the routing has changed since it was read";
-                return Err(HubError::new(ErrorCode::PreconditionFailed, reason));
-            }
+            check_precondition(precondition, Some(stored.etag), "the routing")?;
             let revised = stored.revise(document.clone(), self.context.cluster.clock().now());
             let revised = revised
                 .and_then(|revised| {
@@ -51,27 +52,9 @@ impl HubClient {
                         .map(|()| Arc::new(revised))
                 })
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
-            match self
-                .revise(MetaCommand::SetRouting(
-                    self.context.hub.id(),
-                    Arc::clone(&revised),
-                ))
-                .await
-            {
-                Ok(()) => return Ok(revised),
-                // A concurrent change came first: retry on top of it.
-                Err(error) if error.code() == ErrorCode::PreconditionFailed => {
-                    let unit = self.context.hub.id();
-                    self.await_meta(|meta| {
-                        meta.routing
-                            .get(&unit)
-                            .is_some_and(|now| now.etag != stored.etag)
-                    })
-                    .await?;
-                }
-                Err(error) => return Err(error),
-            }
-        }
+            Ok((MetaCommand::SetRouting(unit, Arc::clone(&revised)), revised))
+        };
+        self.compare_and_set(version, || ready(prepare())).await
     }
 
     /// The health of all endpoints, from the leaders of all partitions.

@@ -1,13 +1,16 @@
 //! The interface through which admin routes reach the node.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use actix_web::web::Bytes;
 use futures::future::BoxFuture;
 use roost_cluster::{BackupPart, Hub};
-use roost_model::{NodeId, PartitionId};
+use roost_model::{HubName, NodeId, PartitionId};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::mpsc;
+use utoipa::ToSchema;
 
 /// The node's side of the admin routes: status, membership, upgrade and backup.
 ///
@@ -44,6 +47,39 @@ pub trait Admin: Send + Sync {
     ) -> BoxFuture<'_, Result<mpsc::Receiver<Bytes>, AdminError>> {
         Box::pin(async { Err(AdminError::Conflict("this node has no backups".to_owned())) })
     }
+
+    /// Restores a hub into the running cluster from the bytes of a backup that is not encrypted.
+    fn restore(
+        &self,
+        _backup: mpsc::Receiver<Bytes>,
+        _options: RestoreOptions,
+    ) -> BoxFuture<'_, Result<RestoredHub, AdminError>> {
+        Box::pin(async { Err(AdminError::Conflict("this node has no backups".to_owned())) })
+    }
+}
+
+/// How a restored hub is to differ from its backup.
+#[derive(Debug, Clone, Default)]
+pub struct RestoreOptions {
+    /// Another name. The hub then has no aliases.
+    pub name: Option<HubName>,
+    /// The nodes on which it is to live; any if there are none.
+    pub nodes: BTreeSet<NodeId>,
+    /// Whether it lives on the nodes that the backup names.
+    pub homes: bool,
+    /// Whether it gets the floating IPs that the backup names.
+    pub addresses: bool,
+    /// Whether all its endpoints are paused.
+    pub pause_routes: bool,
+}
+
+/// The answer to a restore.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct RestoredHub {
+    /// Its host name.
+    pub name: String,
+    /// What could not be restored, such as a floating IP that is in use.
+    pub warnings: Vec<String>,
 }
 
 /// Why a change of the cluster was not made.

@@ -46,7 +46,7 @@ mod testing;
 mod transport;
 mod tunnel;
 
-pub use admin::{Admin, AdminError};
+pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub};
 pub use config::HttpConfig;
 pub use export::export_lines;
 pub use openapi::openapi;

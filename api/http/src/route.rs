@@ -21,6 +21,8 @@ mod feedback;
 mod hub;
 mod hub_certificate;
 mod hub_move;
+mod hub_recovery;
+mod hub_share;
 mod hubs;
 mod keys;
 pub(crate) mod method;
@@ -220,6 +222,7 @@ routes! {
     POST   "/admin/import"                             RegistryWrite  => transfer::import
         ["firstLine"],
     GET    "/admin/backup/hub"                         Owner          => backup::hub,
+    GET    "/admin/backup/record"                      Owner          => backup::record,
     GET    "/admin/backup/partitions/{p}/rows"         Owner          => backup::rows,
     GET    "/admin/backup/partitions/{p}/events"       Owner          => backup::events
         ["from" "to"],
@@ -234,6 +237,13 @@ routes! {
     GET    "/admin/hubs"                               Operator       => hubs::list,
     POST   "/admin/hubs"                               Operator       => hubs::create,
     DELETE "/admin/hubs/{name}"                        Operator       => hubs::delete,
+    POST   "/admin/restore"                            Operator       => hub_recovery::restore
+        ["name" "nodes" "homes" "addresses" "pauseRoutes"],
+    GET    "/admin/hubs/{name}/rescue"                 Operator       => hub_recovery::plan_rescue,
+    POST   "/admin/hubs/{name}/rescue"                 Operator       => hub_recovery::rescue,
+    GET    "/admin/hubs/{name}/ceilings"               Operator       => hub_share::get_ceilings,
+    PATCH  "/admin/hubs/{name}/ceilings"               Operator       => hub_share::set_ceilings,
+    DELETE "/admin/hubs/{name}/aliases/{alias}"        Operator       => hub_share::remove_alias,
     GET    "/admin/hubs/{name}/move"                   Operator       => hub_move::get,
     POST   "/admin/hubs/{name}/move"                   Operator       => hub_move::begin,
     DELETE "/admin/hubs/{name}/move"                   Operator       => hub_move::abort,

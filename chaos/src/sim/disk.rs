@@ -150,6 +150,11 @@ impl Disk {
         self.damaged
     }
 
+    /// Its data is of no use to the cluster any more: a node that refuses it is replaced.
+    pub(super) fn write_off(&mut self) {
+        self.damaged = true;
+    }
+
     /// Everything works again, at its usual speed. What is damaged stays so.
     pub(super) fn heal(&mut self) {
         self.longest_sync = USUAL_SYNC;

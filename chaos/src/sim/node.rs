@@ -28,6 +28,8 @@ use super::random::Random;
 
 /// Blocks kept in memory. Small, because worlds are.
 const CACHE_BYTES: usize = 4 << 20;
+/// The folder of the image that a rollback puts back.
+const IMAGE: &str = "image";
 const STEP: Duration = Duration::from_millis(1);
 
 /// A node, running or not.
@@ -390,6 +392,21 @@ impl SimNode {
         // The database's own threads may be tidying up there; the world's folder goes in the end.
         let _ = fs::remove_dir_all(&before);
         Ok(())
+    }
+
+    /// Takes an image of its disk while it runs.
+    pub(super) fn take_image(&self) -> anyhow::Result<()> {
+        let storage = self
+            .storage()
+            .context("only a running node's disk is imaged")?;
+        Ok(storage.copy_files(&self.folder.join(IMAGE))?)
+    }
+
+    /// Cuts the power, and puts the image in the place of the disk.
+    pub(super) fn roll_back(&mut self) -> anyhow::Result<()> {
+        self.crash(Loss::Unsynced)?;
+        self.copies += 1;
+        Ok(fs::rename(self.folder.join(IMAGE), self.current_folder())?)
     }
 
     /// Runs a task on the node's runtime; it ends with the process.

@@ -14,6 +14,7 @@ use super::invariant;
 use super::nemesis::Nemesis;
 use super::plan::Conditions;
 use super::random::Random;
+use super::rollback;
 use super::workload::Probes;
 use super::world::{NODES, World};
 
@@ -30,6 +31,9 @@ const TELLING: Duration = Duration::from_secs(90);
 const LISTEN_EVERY: u64 = 500;
 /// Between two looks at replicas while the world is being broken.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
+
+/// The share of the runs that end with the rollback of a machine.
+const ROLLBACK_PERCENT: u64 = 30;
 
 /// The parameters of a run.
 #[derive(Debug, Clone)]
@@ -96,6 +100,9 @@ fn run_phases(plan: &Plan, world: &mut World, violations: &mut Vec<String>) -> a
     let mut random = Random::new(plan.seed, "drill");
     violations.extend(drill::run(world, &mut random)?);
     violations.extend(check_promises(world, &hubs)?);
+    if violations.is_empty() && random.chance(ROLLBACK_PERCENT) && rollback::is_possible(world) {
+        violations.extend(rollback::run(world, &mut random)?);
+    }
     Ok(())
 }
 

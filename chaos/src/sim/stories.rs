@@ -1,6 +1,7 @@
 //! Worlds in which something certain happens, for what chance seldom brings about.
 
 mod beginnings;
+mod divergence;
 mod drain;
 mod hubs;
 mod leadership;

@@ -2,4 +2,6 @@
 
 mod backup;
 mod hub;
+mod one_hub;
 mod rescue;
+mod rollback;

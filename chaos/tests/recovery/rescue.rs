@@ -8,7 +8,7 @@ const CONFIRM: [&str; 2] = ["--confirm", "fleet.example.com"];
 const REMOVED: &str = "was removed from the cluster";
 
 /// Starts a node, which must end by itself and name this cause.
-async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyhow::Result<()> {
+pub(crate) async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyhow::Result<()> {
     hub.fleet.start(id, 1..=3)?;
     let (Patience { limit, interval }, begin) = (PATIENCE, Instant::now());
     while hub.fleet.ended(id)?.is_none() {

@@ -6,11 +6,14 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
+use roost_model::document::{DocumentKey, StoredDocument};
 use roost_model::routing::HubRouting;
-use roost_model::{ETag, HubConfiguration, Level, NodeId, SharedAccessPolicy, Timestamp, UnitId};
+use roost_model::{
+    ETag, HubConfiguration, Level, NodeId, SequenceNumber, SharedAccessPolicy, Timestamp, UnitId,
+};
 
 use super::access::AccessCommand;
-use super::records::{MovePhase, Usage};
+use super::records::{MovePhase, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
 use crate::start::Start;
 
@@ -77,6 +80,43 @@ pub enum MetaCommand {
     Address(IpAddr, AddressCommand),
     /// Replaces a hub's routing by its next version, which the proposer has checked. Known since level 5.
     SetRouting(UnitId, Arc<HubRouting>),
+    /// Creates, replaces or deletes a document of a hub. This command and the next are known since level 6.
+    Document {
+        unit: UnitId,
+        key: DocumentKey,
+        /// None deletes it.
+        bytes: Option<Arc<[u8]>>,
+        /// The version that the change was made from; none if there was no such document.
+        read: Option<ETag>,
+    },
+    /// Takes a step in the restore of a hub into the running cluster.
+    Restore(RestoreCommand),
+}
+
+/// A step in the restore of a hub.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+pub enum RestoreCommand {
+    /// Reserves the next number of a hub, under which a node then writes the rows.
+    Reserve(Reservation),
+    /// Stores a document for a reserved number.
+    Stage(UnitId, DocumentKey, StoredDocument),
+    /// Turns a reservation into a hub.
+    Commit(UnitId, Box<RestoredUnit>),
+    /// Gives a reservation up, and with it the rows. Changes nothing after its commit.
+    Release(UnitId),
+}
+
+/// A hub whose partitions a node has written already.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+pub struct RestoredUnit {
+    pub(crate) unit: NewUnit,
+    pub(crate) certificate: Option<HubCertificate>,
+    pub(crate) routing: Option<Arc<HubRouting>>,
+    pub(crate) home: BTreeSet<NodeId>,
+    /// The partitions count these nodes among their first voters.
+    pub(crate) placement: Vec<Vec<NodeId>>,
 }
 
 /// A change of where hubs live.
@@ -98,6 +138,17 @@ pub enum PlacementCommand {
     EndPhase { id: u64, phase: MovePhase },
     /// Gives a hub's move up before its switch.
     AbortMove(UnitId),
+    /// Adds a hub whose events are numbered from `first_event`. This command and those below are known since level 6.
+    CreateNumberedUnit {
+        unit: Box<NewUnit>,
+        /// Empty for all nodes.
+        home: BTreeSet<NodeId>,
+        first_event: SequenceNumber,
+    },
+    /// Confines a hub to the nodes on which it lives already.
+    SetHome(UnitId, BTreeSet<NodeId>),
+    /// Changes the bytes a second of a hub's move.
+    SetRate(UnitId, u64),
 }
 
 /// A change of one address.
@@ -153,6 +204,18 @@ impl MetaCommand {
                 | AddressCommand::Move { .. },
             ) => Level::MOVES,
             MetaCommand::SetRouting(..) => Level::ROUTES,
+            MetaCommand::Placement(
+                PlacementCommand::CreateNumberedUnit { .. }
+                | PlacementCommand::SetHome(..)
+                | PlacementCommand::SetRate(..),
+            )
+            | MetaCommand::Restore(
+                RestoreCommand::Reserve(_)
+                | RestoreCommand::Commit(..)
+                | RestoreCommand::Release(_),
+            ) => Level::DOCUMENTS,
+            MetaCommand::Document { key, .. }
+            | MetaCommand::Restore(RestoreCommand::Stage(_, key, _)) => key.kind.level(),
         }
     }
 

@@ -1,4 +1,9 @@
-//! The meta group's machine: the whole state in memory, one row on disk.
+//! The meta group's machine: the whole state in memory, and its rows on disk.
+//!
+//! The head row holds the applied position and the state. Since level 6 the hubs, their routing and their documents
+//! are left out of it and have [rows of their own](hub_rows). A snapshot is the head row with everything in it.
+
+mod hub_rows;
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +18,7 @@ use tokio::sync::watch;
 
 use super::command::MetaCommand;
 use super::outcome::MetaOutcome;
-use super::state::MetaState;
+use super::state::{Head, MetaState};
 use super::version::version_of;
 
 /// The replica of the meta group on this node.
@@ -26,7 +31,7 @@ pub(crate) struct MetaMachine {
     newest_level: Level,
 }
 
-/// The stored row, which is also the snapshot.
+/// The head row, and the snapshot.
 #[derive(Debug, Default, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 struct Row {
@@ -57,8 +62,10 @@ impl MetaMachine {
             newest_level,
         };
         if let Some(bytes) = bytes {
-            let row = decode(newest_level, &bytes)?;
-            machine.publish(row);
+            let (applied, mut state) = decode(newest_level, &bytes)?.into_parts();
+            hub_rows::read(&machine.store, group, &mut state)?;
+            machine.applied = applied;
+            machine.published.send_replace(Arc::new(state));
         }
         Ok(machine)
     }
@@ -74,7 +81,7 @@ impl MetaMachine {
             position: Some(position),
             membership: Some((Some(position), members)),
         };
-        self.persist(state)
+        self.persist(None, state)
     }
 
     pub(crate) fn store(&self) -> &StateStore {
@@ -90,7 +97,8 @@ impl MetaMachine {
         &mut self,
         entries: Vec<(Position, Payload)>,
     ) -> io::Result<Vec<Option<MetaOutcome>>> {
-        let mut state = MetaState::clone(&self.published.borrow());
+        let before = self.published.borrow().clone();
+        let mut state = MetaState::clone(&before);
         let mut outcomes = Vec::with_capacity(entries.len());
         for (position, payload) in entries {
             let outcome = match payload {
@@ -108,7 +116,7 @@ impl MetaMachine {
             self.applied.position = Some(position);
             outcomes.push(outcome);
         }
-        self.persist(&state)?;
+        self.persist(Some(&before), &state)?;
         self.published.send_if_modified(|current| {
             let changed = **current != state;
             *current = Arc::new(state);
@@ -118,46 +126,55 @@ impl MetaMachine {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        self.row(&self.published.borrow())
+        let state = self.published.borrow().clone();
+        self.row(state.level, &*state)
     }
 
     pub(crate) fn adopt(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let row = decode(self.newest_level, bytes)?;
+        let (applied, state) = decode(self.newest_level, bytes)?.into_parts();
+        self.applied = applied;
         // Stored before it is published: the data of a hub that it lacks is erased then.
-        self.write_row(bytes)?;
+        self.persist(None, &state)?;
         self.store.flush().map_err(io::Error::other)?;
-        self.publish(row);
+        self.published.send_replace(Arc::new(state));
         Ok(())
     }
 
-    fn publish(&mut self, row: Row) {
-        self.applied = Applied {
-            position: row.position,
-            membership: row.membership.map(|(at, bytes)| (at, Bytes::from(bytes))),
-        };
-        self.published.send_replace(Arc::new(row.state));
-    }
-
-    fn persist(&self, state: &MetaState) -> io::Result<()> {
-        self.write_row(&self.row(state))
-    }
-
-    fn write_row(&self, row: &[u8]) -> io::Result<()> {
+    /// Writes the rows that differ from those of `before`, or all of them, in one batch.
+    fn persist(&self, before: Option<&MetaState>, state: &MetaState) -> io::Result<()> {
         let mut batch = Batch::default();
-        batch.put(
-            roost_partition::META_TABLE,
-            &self.group.0.to_be_bytes(),
-            row,
-        );
+        let head = if state.level >= Level::DOCUMENTS {
+            let before = before.filter(|before| before.level >= Level::DOCUMENTS);
+            hub_rows::write(&mut batch, self.group, before, state);
+            self.row(state.level, Head(state))
+        } else {
+            self.row(state.level, state)
+        };
+        let key = self.group.0.to_be_bytes();
+        batch.put(roost_partition::META_TABLE, &key, &head);
         self.store.write(batch).map_err(io::Error::other)
     }
 
-    fn row(&self, state: &MetaState) -> Vec<u8> {
+    fn row(&self, level: Level, state: impl Encode) -> Vec<u8> {
         let membership = self.applied.membership.as_ref();
         let membership = membership.map(|(at, bytes)| (*at, &bytes[..]));
         // The fields of a `Row`, borrowed.
-        let row = (self.applied.position, membership, state);
-        codec::encode(version_of(state.level), &row)
+        codec::encode(
+            version_of(level),
+            &(self.applied.position, membership, state),
+        )
+    }
+}
+
+// === impl Row ===
+
+impl Row {
+    fn into_parts(self) -> (Applied, MetaState) {
+        let applied = Applied {
+            position: self.position,
+            membership: self.membership.map(|(at, bytes)| (at, Bytes::from(bytes))),
+        };
+        (applied, self.state)
     }
 }
 

@@ -4,7 +4,10 @@ use std::net::IpAddr;
 
 use bincode::{Decode, Encode};
 use roost_model::NodeId;
-use roost_model::limits::{MAX_AUTHORITIES, MAX_PARTITIONS, MAX_SERVICE_POLICIES};
+use roost_model::limits::{
+    MAX_AUTHORITIES, MAX_DOCUMENT_BYTES, MAX_HUB_DOCUMENTS_BYTES, MAX_HUB_SETTINGS_BYTES,
+    MAX_PARTITIONS, MAX_SERVICE_POLICIES,
+};
 
 /// Why a command of a later level is refused.
 pub(crate) const UPGRADE_UNFINISHED: &str = "the cluster's upgrade is not finished: when all nodes run this release, run `roost cluster upgrade`";
@@ -165,4 +168,36 @@ pub enum MetaRejection {
     /// Nodes may still go back to a release that does not know the command. The proposer checks this.
     #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
+    /// The change would take the hub past its budget.
+    #[error(
+        "the policies, certificate authorities, revocation lists and consumer groups of this hub would take {0} bytes, \
+         and a hub may store {MAX_HUB_SETTINGS_BYTES}: delete some of them first"
+    )]
+    SettingsTooLarge(usize),
+    /// An earlier release could not read the meta state any more. The proposer checks this.
+    #[error(
+        "the settings of all hubs together would be too large for the previous release to read: when all nodes run \
+         this release, run `roost cluster upgrade`"
+    )]
+    TooLargeBeforeUpgrade,
+    /// One document is too large.
+    #[error("the document takes {0} bytes, and one may take {MAX_DOCUMENT_BYTES}")]
+    DocumentTooLarge(usize),
+    /// The hub's documents together would be too large.
+    #[error(
+        "the documents of this hub would take {0} bytes, and a hub may store {MAX_HUB_DOCUMENTS_BYTES}: delete some of \
+         them first"
+    )]
+    DocumentsTooLarge(usize),
+    /// The command could not be sent to the other nodes. The proposer checks this.
+    #[error("the change takes {0} bytes, which is more than one entry of the log holds")]
+    CommandTooLarge(usize),
+    /// The cluster's operator does not allow the value.
+    #[error(
+        "{setting} must not exceed {ceiling}, the ceiling that the cluster's operator has set for this hub"
+    )]
+    AboveCeiling { setting: String, ceiling: String },
+    /// The reservation of a restore is gone.
+    #[error("the restore was given up, because its node has restarted or left")]
+    RestoreAbandoned,
 }

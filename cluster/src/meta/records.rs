@@ -1,9 +1,9 @@
-//! What the meta state holds about moves, usage and addresses.
+//! What the meta state holds about moves, restores, usage and addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
-use roost_model::{NodeId, UnitId};
+use roost_model::{Incarnation, NodeId, UnitId};
 use serde::{Deserialize, Serialize};
 
 /// A hub on its way to other nodes.
@@ -34,6 +34,16 @@ pub enum MovePhase {
     Switching,
     /// The hub's addresses move, one after the other.
     Addresses,
+}
+
+/// A restore into the running cluster that is under way. It ends with the process that began it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Reservation {
+    /// The node that writes the rows.
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
+    /// Random; tells a repeated command from another restore.
+    pub(crate) token: u64,
 }
 
 /// What placement knows of load and disks. It is measured before each decision, and changes no placement by itself.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use roost_model::{HubConfiguration, HubName, Level, NodeId};
+use roost_model::document::{Ceilings, DocumentKey};
+use roost_model::{ETag, HubConfiguration, HubName, Level, NodeId, UnitId};
 
 use super::{HubSettings, MetaCommand, MetaState, NewUnit};
 use crate::hub_admin::new_cluster_key;
@@ -61,4 +62,19 @@ pub(crate) fn with_spare_nodes() -> MetaState {
 
 pub(crate) fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId).collect()
+}
+
+/// Stores a document of so many bytes, or deletes it.
+pub(crate) fn put_document(
+    unit: UnitId,
+    id: &str,
+    bytes: Option<usize>,
+    read: Option<ETag>,
+) -> MetaCommand {
+    MetaCommand::Document {
+        unit,
+        key: DocumentKey::of::<Ceilings>(id),
+        bytes: bytes.map(|bytes| vec![1; bytes].into()),
+        read,
+    }
 }

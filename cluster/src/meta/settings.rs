@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 use roost_model::limits::DEFAULT_CONSUMER_GROUP;
-use roost_model::{CertificateAuthority, ETag, HubConfiguration, HubName, SharedAccessPolicy};
+use roost_model::{
+    CertificateAuthority, ETag, HubConfiguration, HubName, SharedAccessPolicy, codec,
+};
 
 use super::outcome::MetaRejection;
 
@@ -72,6 +74,20 @@ impl HubSettings {
         std::iter::once(DEFAULT_CONSUMER_GROUP)
             .chain(named)
             .find(|group| group.eq_ignore_ascii_case(name))
+    }
+
+    /// The stored bytes that count against the hub's budget. Versions and times are left out, so that a change that adds
+    /// nothing never counts as growth.
+    pub(crate) fn budgeted_bytes(&self) -> usize {
+        let authorities = self.authorities.values();
+        let authorities =
+            authorities.map(|one| (&one.name, &one.certificate, &one.facts, &one.revoked));
+        let all = (
+            &self.policies,
+            &self.consumer_groups,
+            Vec::from_iter(authorities),
+        );
+        codec::encode(1, &all).len()
     }
 
     /// Gives the revision that has the new group.

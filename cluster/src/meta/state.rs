@@ -1,9 +1,12 @@
 //! The state of the meta group and the pure rules that change it.
 
 mod addresses;
+mod budget;
+mod documents;
 mod hubs;
 mod layout;
 mod moves;
+mod restores;
 mod routing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,11 +16,15 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 use roost_model::codec::Version;
 use roost_model::routing::HubRouting;
-use roost_model::{Level, NodeId, PartitionId, SharedAccessPolicy, Timestamp, UnitId};
+use roost_model::{
+    Level, NodeId, PartitionId, SequenceNumber, SharedAccessPolicy, Timestamp, UnitId,
+};
 
+pub(super) use self::layout::Head;
 use super::command::{MetaCommand, NewUnit};
+use super::documents::Documents;
 use super::outcome::{MetaOutcome, MetaRejection};
-use super::records::{AddressRecord, Move, Usage};
+use super::records::{AddressRecord, Move, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
 use crate::ids::FIRST_UNIT;
 use crate::start::Start;
@@ -53,6 +60,12 @@ pub struct MetaState {
     pub addresses: BTreeMap<IpAddr, AddressRecord>,
     /// The routing of the hubs that ever had one.
     pub routing: BTreeMap<UnitId, Arc<HubRouting>>,
+    /// The documents of the hubs that have any.
+    pub documents: BTreeMap<UnitId, Arc<Documents>>,
+    /// The number with which the streams of a hub began, where that is not the first one.
+    pub first_events: BTreeMap<UnitId, SequenceNumber>,
+    /// The numbers of hubs that are being restored.
+    pub restores: BTreeMap<UnitId, Reservation>,
 }
 
 /// One node of the cluster.
@@ -103,7 +116,7 @@ impl MetaState {
             .unwrap_or_else(MetaOutcome::Rejected)
     }
 
-    pub(crate) fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
+    fn dispatch(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
         if !self.is_formed() && !matches!(command, MetaCommand::Form { .. }) {
             return Err(MetaRejection::NotFormed);
         }
@@ -141,6 +154,7 @@ impl MetaState {
                 self.settings(unit)?;
                 self.check_names_are_free(Some(unit), &configuration)?;
                 self.check_addresses_stay_aliases(unit, &configuration)?;
+                self.check_ceilings(unit, &configuration)?;
                 let revision = self.settings(unit)?.configure(*configuration, read)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
@@ -152,6 +166,15 @@ impl MetaState {
             MetaCommand::Placement(change) => return self.change_placement(change),
             MetaCommand::Address(ip, change) => return self.change_address(ip, change),
             MetaCommand::SetRouting(unit, routing) => return self.set_routing(unit, routing),
+            MetaCommand::Document {
+                unit,
+                key,
+                bytes,
+                read,
+            } => {
+                return self.change_document(unit, key, bytes, read);
+            }
+            MetaCommand::Restore(step) => return self.change_restore(step),
         }
         Ok(MetaOutcome::Done)
     }
@@ -192,6 +215,7 @@ impl MetaState {
             start,
             announced_at: at,
         };
+        self.abandon_restores(node);
         Ok(())
     }
 
@@ -224,6 +248,7 @@ impl MetaState {
         }
         self.nodes.remove(&node);
         self.retired.insert(node);
+        self.abandon_restores(node);
         self.place();
         Ok(())
     }

@@ -15,6 +15,7 @@ use openraft::raft::{
 };
 use openraft::vote::RaftLeaderId as _;
 use openraft::{EmptyNode, EntryPayload};
+use roost_partition::Position;
 
 use super::types::{
     CommittedLeaderId, Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership,
@@ -71,6 +72,13 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(leader.to_committed(), index)
 }
 
+pub(crate) fn position(id: &LogId) -> Position {
+    Position {
+        index: id.index,
+        term: id.leader_id.term,
+    }
+}
+
 pub(crate) fn term_of(leader: &CommittedLeaderId) -> u64 {
     leader.term
 }
@@ -112,6 +120,13 @@ pub(crate) fn put_membership(out: &mut BytesMut, membership: &Membership) {
     let nodes: Vec<u64> = membership.nodes().map(|(id, _)| *id).collect();
     out.put_u16_le(nodes.len() as u16);
     nodes.iter().for_each(|id| out.put_u64_le(*id));
+}
+
+/// The membership of a group with these voters and no learners.
+pub(crate) fn voters_bytes(voters: BTreeSet<u64>) -> Bytes {
+    let mut bytes = BytesMut::new();
+    put_membership(&mut bytes, &Membership::new_with_defaults(vec![voters], []));
+    bytes.freeze()
 }
 
 pub(crate) fn get_membership(from: &mut Bytes) -> Result<Membership, Malformed> {

@@ -12,6 +12,8 @@ use openraft::storage::{
 };
 use openraft::{EntryPayload, OptionalSend};
 use roost_engine::{EngineError, GroupLog};
+use roost_model::NodeId;
+use roost_partition::Position;
 use tokio::sync::oneshot;
 
 use super::encoding::{
@@ -115,7 +117,31 @@ impl LogStore {
         logs.destroy_group(self.log.id(), ended).map_err(io_error)
     }
 
-    fn purged(&self) -> Result<Option<LogId>, io::Error> {
+    /// Lets the log go on behind a fork, which is ahead of all its entries. Its replica must be closed.
+    pub(crate) async fn continue_after(
+        &mut self,
+        fork: Position,
+        me: NodeId,
+    ) -> Result<(), io::Error> {
+        // openraft demands a vote that is no older than the log.
+        self.save_vote(&Vote::new_committed(fork.term, me.get()))
+            .await?;
+        self.purge(log_id(fork.term, fork.index)).await
+    }
+
+    pub(crate) fn last_index(&self) -> Option<u64> {
+        self.log.last_index()
+    }
+
+    /// The commit mark. After a crash it may lag.
+    pub(crate) fn committed(&self) -> Result<Option<LogId>, io::Error> {
+        match self.log.committed() {
+            None => Ok(None),
+            Some(mut bytes) => Ok(get_log_id(&mut bytes)?),
+        }
+    }
+
+    pub(crate) fn purged(&self) -> Result<Option<LogId>, io::Error> {
         match self.log.purged() {
             None => Ok(None),
             Some(mut marker) => Ok(get_log_id(&mut marker)?),
@@ -217,10 +243,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        match self.log.committed() {
-            None => Ok(None),
-            Some(mut bytes) => Ok(get_log_id(&mut bytes)?),
-        }
+        self.committed()
     }
 
     async fn append<I>(

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -24,6 +25,7 @@ use super::encoding::{
     append_request_bytes, append_result_from, get_vote, put_snapshot_meta, put_vote,
     transfer_request_bytes, vote_request_bytes, vote_response_from,
 };
+use super::guard::{Excluded, HistoryGuard};
 use super::log_store::LogStore;
 use super::machine::Export;
 use super::snapshot::SnapshotData;
@@ -49,6 +51,7 @@ pub(crate) struct PeerFactory {
     pub(crate) group: GroupId,
     pub(crate) network: Network,
     pub(crate) log: LogStore,
+    pub(crate) guard: Arc<HistoryGuard>,
 }
 
 /// Raft's requests of one group to one peer.
@@ -58,6 +61,7 @@ pub(crate) struct PeerClient {
     target: NodeId,
     network: Network,
     log: LogStore,
+    guard: Arc<HistoryGuard>,
     /// Whether the peer was asked what it has.
     has_asked: bool,
     shown: Option<Shown>,
@@ -82,6 +86,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerFactory {
             target: NodeId(target),
             network: self.network.clone(),
             log: self.log.clone(),
+            guard: self.guard.clone(),
             has_asked: false,
             shown: None,
         }
@@ -110,6 +115,28 @@ impl PeerClient {
             .call(self.target, kind, payload, option.hard_ttl())
             .await
             .map_err(rpc_error)
+    }
+
+    /// Fails unless the peer's log can follow that of this leader.
+    async fn admit(&self, leader: &Vote) -> Result<(), RPCError<TypeConfig>> {
+        let admitted = self
+            .guard
+            .admit_follower(self.target, leader.leader_id.term);
+        admitted.await.map_err(excluded)
+    }
+
+    /// Asks for a vote, which counts only if the peer's log does not contradict this one.
+    async fn ask_for_vote(
+        &self,
+        kind: u8,
+        request: &VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let vote = self.call(kind, vote_request_bytes(request), option);
+        let (answer, compared) = tokio::join!(vote, self.guard.compare(self.target));
+        let answer = answer?;
+        compared.map_err(excluded)?;
+        vote_response_from(answer).map_err(malformed)
     }
 
     /// Sends a new leader's last entry before anything else. openraft looks for the end of what a follower has
@@ -163,6 +190,7 @@ impl PeerClient {
             let error = io::Error::other("only a local view can be sent");
             return Err(StreamingError::Unreachable(Unreachable::new(&error)));
         };
+        self.admit(&vote).await?;
         let mut header = BytesMut::new();
         header.put_u32_le(self.group.0);
         put_vote(&mut header, &vote);
@@ -213,6 +241,10 @@ fn rpc_error(error: CallError) -> RPCError<TypeConfig> {
         CallError::TimedOut => RPCError::Network(NetworkError::new(&error)),
         error => RPCError::Unreachable(Unreachable::new(&error)),
     }
+}
+
+fn excluded(error: Excluded) -> RPCError<TypeConfig> {
+    RPCError::Unreachable(Unreachable::new(&error))
 }
 
 fn malformed(error: super::encoding::Malformed) -> RPCError<TypeConfig> {
@@ -270,6 +302,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.admit(&request.vote).await?;
         let message = append_request_bytes(&request);
         let answer = self.call(message_kinds::APPEND, message, option).await?;
         Ok(append_result_from(answer).map_err(malformed)?.into())
@@ -291,6 +324,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             let Some(first) = next_needed(&mut input).await else {
                 return Ok(futures::stream::empty().boxed());
             };
+            self.admit(&first.vote).await?;
             if !std::mem::replace(&mut self.has_asked, true) {
                 self.shown = self.ask_for_end(&first, option).await;
             }
@@ -329,10 +363,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer = self
-            .call(message_kinds::VOTE, vote_request_bytes(&request), option)
-            .await?;
-        vote_response_from(answer).map_err(malformed)
+        self.ask_for_vote(message_kinds::VOTE, &request, option)
+            .await
     }
 
     async fn pre_vote(
@@ -340,14 +372,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer = self
-            .call(
-                message_kinds::PRE_VOTE,
-                vote_request_bytes(&request),
-                option,
-            )
-            .await?;
-        vote_response_from(answer).map_err(malformed)
+        self.ask_for_vote(message_kinds::PRE_VOTE, &request, option)
+            .await
     }
 
     async fn full_snapshot(

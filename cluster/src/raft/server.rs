@@ -18,6 +18,7 @@ use super::encoding::{
     Malformed, append_request_from, append_result_bytes, get_snapshot_meta, get_vote, put_vote,
     transfer_request_from, vote_request_from, vote_response_bytes,
 };
+use super::guard::HistoryGuard;
 use super::log_store::LogStore;
 use super::pacemaker::Pacemaker;
 use super::snapshot::SnapshotData;
@@ -55,6 +56,7 @@ struct Replica {
     raft: Raft,
     log: LogStore,
     promised: Option<LogId>,
+    guard: Arc<HistoryGuard>,
     pacemaker: Pacemaker,
 }
 
@@ -75,6 +77,7 @@ impl RaftServer {
         raft: Raft,
         log: LogStore,
         promised: Option<LogId>,
+        guard: Arc<HistoryGuard>,
     ) {
         self.groups.insert(
             group,
@@ -82,9 +85,14 @@ impl RaftServer {
                 raft,
                 log,
                 promised,
+                guard,
                 pacemaker: Pacemaker::default(),
             },
         );
+    }
+
+    pub(crate) fn guard(&self, group: GroupId) -> Option<Arc<HistoryGuard>> {
+        self.groups.get(&group).map(|replica| replica.guard.clone())
     }
 
     pub(crate) fn remove(&self, group: GroupId) {
@@ -210,7 +218,7 @@ impl RaftServer {
         &self,
         header: Bytes,
         stream: Stream,
-        rate_of: impl FnOnce(GroupId) -> Option<u64>,
+        rate_of: impl Fn(GroupId) -> Option<u64>,
     ) {
         let Ok(group) = header.clone().try_get_u32_le().map(GroupId) else {
             return;
@@ -221,7 +229,7 @@ impl RaftServer {
         let Ok(_turn) = tokio::time::timeout(TURN, importing.lock()).await else {
             return tracing::debug!("a snapshot is to come later: others take long");
         };
-        if let Err(error) = self.try_snapshot(group, header, stream, rate).await {
+        if let Err(error) = self.try_snapshot(group, header, stream, rate_of).await {
             tracing::warn!(%error, "a snapshot was not installed");
         }
         self.received.remove(&group);
@@ -232,7 +240,7 @@ impl RaftServer {
         group: GroupId,
         mut header: Bytes,
         stream: Stream,
-        rate: Option<u64>,
+        rate_of: impl Fn(GroupId) -> Option<u64>,
     ) -> Result<(), io::Error> {
         let raft = self.raft(&mut header).map_err(io::Error::other)?;
         let vote = get_vote(&mut header)?;
@@ -251,7 +259,7 @@ impl RaftServer {
             metrics::snapshot_bytes_received(bytes as u64);
             import =
                 blocking::run_in_background(move || import.push(chunk).map(|()| import)).await??;
-            if let Some(rate) = rate {
+            if let Some(rate) = rate_of(group) {
                 self.throttle.admit(bytes, rate, since).await;
             }
         }

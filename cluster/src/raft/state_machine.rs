@@ -14,7 +14,7 @@ use roost_engine::SeededBug;
 use roost_partition::{Applied, Payload, Position};
 use tokio_util::sync::CancellationToken;
 
-use super::encoding::{get_membership, log_id, put_membership};
+use super::encoding::{get_membership, log_id, position, put_membership};
 use super::machine::{Export, Flusher, Import, Machine};
 use super::snapshot::SnapshotData;
 use super::types::{LogId, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
@@ -103,13 +103,6 @@ fn copy(mut view: Export, mut import: Import) -> Result<Import, io::Error> {
     }
     import.finish()?;
     Ok(import)
-}
-
-pub(crate) fn position(id: &LogId) -> Position {
-    Position {
-        index: id.index,
-        term: id.leader_id.term,
-    }
 }
 
 fn snapshot_meta(applied: &Applied) -> Result<SnapshotMeta, io::Error> {

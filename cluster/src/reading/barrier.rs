@@ -54,6 +54,7 @@ impl Hub {
         let mut followed: BTreeMap<NodeId, Vec<&Group>> = BTreeMap::new();
         for replica in &replicas {
             let group = &replica.inner.group;
+            group.may_serve().then_some(())?;
             match *group.role.borrow() {
                 Role::Leader { .. } => led.push(group),
                 Role::Follower { leader } => followed.entry(leader?).or_default().push(group),

@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bytes::{Bytes, BytesMut};
-use openraft::storage::RaftLogStorage as _;
 use roost_engine::{GroupId, LogOptions, StateOptions, StateStore};
 use roost_model::{Level, NodeId, Timestamp};
 use roost_partition::Position;
@@ -14,9 +12,8 @@ use tokio::sync::watch;
 use super::RecoveryError;
 use crate::ids::{META_GROUP, partition_group};
 use crate::meta::{MetaMachine, MetaState, NodeRecord};
-use crate::raft::encoding::{log_id, put_membership};
+use crate::raft::encoding::voters_bytes;
 use crate::raft::log_store::LogStore;
-use crate::raft::types::{Membership, Vote};
 use crate::storage::{self, LOG, STATE, switch};
 
 /// Dropped before its commit, it leaves nothing behind.
@@ -78,7 +75,7 @@ impl Founding {
         now: Timestamp,
     ) -> Result<(), RecoveryError> {
         let me = roster.me;
-        let members = only_voter(me);
+        let members = voters_bytes([me.get()].into());
         let first = Position { index: 1, term: 1 };
         let mut positions = vec![(META_GROUP, first)];
         for (unit, id, _) in hubs.placements() {
@@ -93,19 +90,13 @@ impl Founding {
             Level::NEWEST,
         )?
         .found(&meta_state(hubs, roster), first, members)?;
+        storage::clear_diverged(&self.state)?;
         // It names the folder's node, and flushes everything.
         storage::next_incarnation(&self.state, &self.dir, me)?;
         write_logs(&self.work.0.join(LOG), me, &positions).await?;
         drop(self.state);
         Ok(switch::commit(&self.dir).map_err(|error| storage::io_error(&self.dir, error))?)
     }
-}
-
-fn only_voter(me: NodeId) -> Bytes {
-    let mut bytes = BytesMut::new();
-    let voters = vec![BTreeSet::from([me.get()])];
-    put_membership(&mut bytes, &Membership::new_with_defaults(voters, []));
-    bytes.freeze()
 }
 
 /// The same hubs and keys in a cluster with another identity and other nodes.
@@ -120,11 +111,14 @@ fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
         // The first release cannot read a fork.
         level: Level::NEWEST,
         // They name nodes of the former cluster. Addresses stay, and get new holders.
-        homes: Default::default(),
+        restores: Default::default(),
         moving: None,
         usage: Default::default(),
         ..hubs
     };
+    state
+        .documents
+        .retain(|unit, _| state.units.contains_key(unit));
     for unit in state.units.values_mut() {
         unit.placement.iter_mut().for_each(Vec::clear);
         // The groups exist: no node may initialize an empty one.
@@ -134,7 +128,7 @@ fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
     state
 }
 
-/// Logs that are purged up to where the rows stand. openraft demands a vote that is no older than that.
+/// Logs that are purged up to where the rows stand.
 async fn write_logs(
     path: &Path,
     me: NodeId,
@@ -142,10 +136,9 @@ async fn write_logs(
 ) -> Result<(), RecoveryError> {
     let logs = roost_engine::LogStore::open(path, LogOptions::default())?;
     for (group, at) in positions {
-        let mut log = LogStore::new(logs.group(*group)?);
-        log.save_vote(&Vote::new_committed(at.term, me.get()))
+        LogStore::new(logs.group(*group)?)
+            .continue_after(*at, me)
             .await?;
-        log.purge(log_id(at.term, at.index)).await?;
     }
     logs.close();
     Ok(())

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
-use super::survivor::{StoredReplica, Survivor, open_partition};
+use super::survivor::{StoredReplica, Survivor, open_for_replay, open_partition};
 use crate::config::ClusterSettings;
 use crate::confirm::is_majority;
 use crate::ids::partition_group;
@@ -178,7 +178,7 @@ impl Rescue {
     ///
     /// # Errors
     /// A database fails, as when the disk is full.
-    pub async fn commit(self, now: Timestamp) -> Result<PathBuf, RecoveryError> {
+    pub async fn commit(mut self, now: Timestamp) -> Result<PathBuf, RecoveryError> {
         let before = self.dir.join(switch::BEFORE);
         if before.exists() {
             return Err(RecoveryError::EarlierRescue(before));
@@ -200,6 +200,8 @@ impl Rescue {
                 .filter(|node| *node != me)
                 .collect(),
         };
+        // They name nodes whose ids are retired now.
+        self.state.homes.clear();
         // Their databases are closed before one of them is moved.
         drop(self.survivors);
         founding.commit(self.state, roster, now).await?;
@@ -219,15 +221,18 @@ impl Rescue {
         if !is_own {
             Partition::destroy(&founding.state, group)?;
         }
-        let mut partition = open_partition(&founding.state, unit, id)?;
+        let mut partition = open_for_replay(&founding.state, &self.state, unit, id)?;
         if !is_own {
             let mut export = open_partition(&survivor.state, unit, id)?.export()?;
-            let mut import = partition.import(founding.staging())?;
-            while let Some(chunk) = export.next_chunk()? {
-                import.push(chunk)?;
+            // Rows that were never flushed are all in the log.
+            if export.applied().position.is_some() {
+                let mut import = partition.import(founding.staging())?;
+                while let Some(chunk) = export.next_chunk()? {
+                    import.push(chunk)?;
+                }
+                import.finish()?;
+                partition.adopt(import)?;
             }
-            import.finish()?;
-            partition.adopt(import)?;
         }
         survivor.replay(group, partition.applied().position, |entries| {
             Ok(partition.apply(entries).map(drop)?)

@@ -2,29 +2,25 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
-use roost_partition::{BackupRow, Partition, PartitionBackup, PartitionError};
+use roost_partition::{BackupRow, Partition, PartitionBackup};
 
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
+use super::row_writer::RowWriter;
 use crate::backup::HubRecord;
 use crate::config::ClusterSettings;
 use crate::hub_admin::new_cluster_key;
 use crate::ids::partition_group;
-use crate::meta::{MetaCommand, MetaRejection, MetaState};
+use crate::meta::{AddressCommand, MetaCommand, MetaRejection, MetaState};
 use crate::storage::{LOG, STATE, switch};
-
-/// Rows are flushed after so many bytes. A write that RocksDB stalls behind a failed flush waits for free space
-/// without end, whereas a flush reports the full disk.
-const FLUSH_STEP: usize = 32 << 20;
 
 /// A restore that is under way. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
 #[derive(Debug)]
 pub struct Restore {
     founding: Founding,
-    unflushed: AtomicUsize,
+    writer: RowWriter,
 }
 
 impl Restore {
@@ -37,12 +33,12 @@ impl Restore {
         }
         Ok(Restore {
             founding: Founding::begin(dir, None)?,
-            unflushed: AtomicUsize::new(0),
+            writer: RowWriter::default(),
         })
     }
 
     /// # Errors
-    /// The database fails, as when the disk is full.
+    /// A row is damaged; the database fails, as when the disk is full.
     pub fn write(
         &self,
         unit: UnitId,
@@ -50,13 +46,7 @@ impl Restore {
         rows: &[BackupRow],
     ) -> Result<(), RecoveryError> {
         let group = partition_group(unit, partition);
-        BackupRow::write_all(rows, &self.founding.state, group)?;
-        let bytes = rows.iter().map(BackupRow::size).sum();
-        if self.unflushed.fetch_add(bytes, Ordering::Relaxed) + bytes >= FLUSH_STEP {
-            self.unflushed.store(0, Ordering::Relaxed);
-            self.founding.state.flush().map_err(PartitionError::from)?;
-        }
-        Ok(())
+        Ok(self.writer.write(&self.founding.state, group, rows)?)
     }
 
     /// Forgets what was written of a partition.
@@ -70,7 +60,8 @@ impl Restore {
         )?)
     }
 
-    /// Founds a cluster of this node and the peers in its configuration. The hubs get the units 0, 1, … in their order.
+    /// Founds a cluster of this node and the peers in its configuration. The hubs get the units 0, 1, … in their order,
+    /// and the homes and addresses that their records name.
     ///
     /// # Errors
     /// A partition is not whole, or as [`Restore::write`].
@@ -80,12 +71,20 @@ impl Restore {
         config: &ClusterSettings,
         now: Timestamp,
     ) -> Result<(), RecoveryError> {
+        let peers = config.peers.iter();
+        let peers = peers.map(|peer| (NodeId(peer.id), peer.address.clone()));
+        let roster = Roster {
+            me: config.me(),
+            nodes: peers.chain([(config.me(), config.advertised())]).collect(),
+            retired: BTreeSet::new(),
+        };
         let mut state = MetaState {
             // Else the first hub's owner would have rights over the others.
             cluster_key: (hubs.len() > 1).then(new_cluster_key),
             ..MetaState::default()
         };
         for (hub, partitions) in hubs {
+            let replication = hub.unit.replication;
             let unit = Box::new(hub.unit);
             let name = &unit.settings.configuration.name;
             if state.hub_named(name.as_str()).is_some() {
@@ -95,7 +94,7 @@ impl Restore {
                 true => MetaCommand::CreateUnit(unit),
                 false => MetaCommand::Form {
                     cluster: hub.cluster,
-                    nodes: Vec::new(),
+                    nodes: roster.nodes.clone(),
                     unit,
                 },
             })?;
@@ -104,6 +103,20 @@ impl Restore {
             state
                 .routing
                 .extend(hub.routing.map(|routing| (id, routing)));
+            if hub.documents.iter().next().is_some() {
+                state.documents.insert(id, hub.documents);
+            }
+            if !hub.home.is_empty() {
+                state.check_home(&hub.home, replication)?;
+                state.homes.insert(id, hub.home);
+            }
+            for ip in hub.addresses {
+                let holder = state.nodes_of(id).first().copied().unwrap_or(roster.me);
+                state.try_apply(MetaCommand::Address(
+                    ip,
+                    AddressCommand::Add { unit: id, holder },
+                ))?;
+            }
             for (number, partition) in (0..).zip(partitions.as_ref()) {
                 partition.finish_restore(
                     &self.founding.state,
@@ -111,13 +124,6 @@ impl Restore {
                 )?;
             }
         }
-        let peers = config.peers.iter();
-        let peers = peers.map(|peer| (NodeId(peer.id), peer.address.clone()));
-        let roster = Roster {
-            me: config.me(),
-            nodes: peers.chain([(config.me(), config.advertised())]).collect(),
-            retired: BTreeSet::new(),
-        };
         self.founding.commit(state, roster, now).await
     }
 }

@@ -13,10 +13,10 @@ use tokio::sync::watch;
 use super::RecoveryError;
 use crate::ids::{META_GROUP, partition_group};
 use crate::meta::{MetaMachine, MetaState, decode_command};
-use crate::raft::encoding::get_membership;
+use crate::raft::encoding::{get_membership, position};
 use crate::raft::log_store::LogStore;
-use crate::raft::state_machine::{payload, position};
-use crate::storage::{self, LOG, STATE, switch};
+use crate::raft::state_machine::payload;
+use crate::storage::{self, LOG, STATE, Storage, switch};
 
 /// How far from its end a log is searched for the last write.
 const LAST_ENTRIES: u64 = 64;
@@ -55,6 +55,15 @@ pub enum Completeness {
 }
 
 impl Survivor {
+    /// A running node, for those of its replicas that are closed.
+    pub(super) fn running(node: NodeId, storage: &Storage) -> Survivor {
+        Survivor {
+            node,
+            state: storage.state.clone(),
+            logs: storage.log.clone(),
+        }
+    }
+
     pub(super) fn open(dir: &Path) -> Result<Survivor, RecoveryError> {
         let no_data = || RecoveryError::NoData(dir.to_owned());
         switch::complete(dir).map_err(|error| storage::io_error(dir, error))?;
@@ -203,6 +212,19 @@ impl Survivor {
         }
         Ok(None)
     }
+}
+
+/// Opens a partition to which a log is to be applied, perhaps from its first entry.
+pub(super) fn open_for_replay(
+    state: &StateStore,
+    meta: &MetaState,
+    unit: UnitId,
+    id: PartitionId,
+) -> Result<Partition, RecoveryError> {
+    if let Some(first) = meta.first_events.get(&unit) {
+        roost_partition::begin_stream_at(state, partition_group(unit, id), id, *first)?;
+    }
+    open_partition(state, unit, id)
 }
 
 pub(super) fn open_partition(

@@ -9,7 +9,7 @@
 use std::fmt;
 
 use anyhow::{Context, bail, ensure};
-use roost_cluster::HubRecord;
+use roost_cluster::{HubRecord, HubRecordReader};
 use roost_model::{CodecError, PartitionId, Timestamp};
 use roost_partition::{BackupCounts, BackupRow, PartitionBackup};
 
@@ -17,7 +17,10 @@ use super::frames::{Frame, Kind};
 
 /// The frames so far.
 #[derive(Debug, Default)]
-pub(super) struct Contents(Option<Backup>);
+pub(super) struct Contents {
+    backup: Option<Backup>,
+    records: HubRecordReader,
+}
 
 /// A backup without its rows. Shown, it is a summary of some lines.
 #[derive(Debug)]
@@ -28,10 +31,12 @@ pub(crate) struct Backup {
     pub(crate) partitions: Vec<PartitionBackup>,
 }
 
-/// The effect of a frame on its partition.
+/// The effect of a frame.
 #[derive(Debug)]
 pub(crate) enum Found {
-    /// Further rows.
+    /// The hub's first record, before any rows.
+    Hub(Box<HubRecord>),
+    /// Further rows of a partition.
     Rows(PartitionId, Vec<BackupRow>),
     /// Its rows so far do not count; they come again.
     Discard(PartitionId),
@@ -44,7 +49,7 @@ impl Contents {
         let id = frame.partition;
         let rows = match frame.kind {
             Kind::End => return Ok(None),
-            Kind::Hub => return self.add_hub(&frame.payload).map(|()| None),
+            Kind::Hub => return self.add_hub(&frame.payload),
             Kind::Discard => {
                 *self.partition(id)? = PartitionBackup::new(id);
                 return Ok(Some(Found::Discard(id)));
@@ -60,12 +65,14 @@ impl Contents {
 
     /// None before the hub's record.
     pub(super) fn partitions(&self) -> &[PartitionBackup] {
-        self.0.as_ref().map_or(&[], |backup| &backup.partitions)
+        self.backup
+            .as_ref()
+            .map_or(&[], |backup| &backup.partitions)
     }
 
     pub(super) fn partition(&mut self, id: PartitionId) -> anyhow::Result<&mut PartitionBackup> {
         let found = self
-            .0
+            .backup
             .as_mut()
             .and_then(|backup| backup.partitions.get_mut(usize::from(id.get())));
         found.with_context(|| format!("its hub has no partition {id}"))
@@ -73,7 +80,7 @@ impl Contents {
 
     /// After the last frame.
     pub(super) fn finish(self) -> anyhow::Result<Backup> {
-        let backup = self.0.context("it holds no hub")?;
+        let backup = self.backup.context("it holds no hub")?;
         for (id, partition) in backup.partitions.iter().enumerate() {
             partition
                 .require_all_rows()
@@ -82,30 +89,35 @@ impl Contents {
         Ok(backup)
     }
 
-    fn add_hub(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
-        let hub = match HubRecord::from_bytes(bytes) {
+    fn add_hub(&mut self, piece: &[u8]) -> anyhow::Result<Option<Found>> {
+        let hub = match self.records.push(piece) {
             Err(CodecError::UnknownVersion { .. }) => {
                 bail!("its hub is of a later release: use that release")
             }
             read => read?,
         };
-        if let Some(backup) = &mut self.0 {
+        let Some(hub) = hub else { return Ok(None) };
+        if let Some(backup) = &mut self.backup {
             ensure!(
                 backup.hub.cluster == hub.cluster,
                 "two clusters have answered under the hub's name"
             );
+            ensure!(
+                backup.hub.unit.partitions == hub.unit.partitions,
+                "two hubs have answered under one name"
+            );
             backup.hub = hub;
-            return Ok(());
+            return Ok(None);
         }
-        self.0 = Some(Backup {
+        self.backup = Some(Backup {
             begun: hub.at,
             partitions: (0..hub.unit.partitions)
                 .map(PartitionId)
                 .map(PartitionBackup::new)
                 .collect(),
-            hub,
+            hub: hub.clone(),
         });
-        Ok(())
+        Ok(Some(Found::Hub(Box::new(hub))))
     }
 }
 
@@ -130,14 +142,47 @@ impl fmt::Display for Backup {
             ("events", &counts.events),
             ("policies", &policies.join(", ")),
         ];
-        lines.iter().try_for_each(|(label, value)| {
-            writeln!(
-                f,
-                "  {label:<14}{}",
-                crate::output::one_line(&value.to_string())
+        let line = |f: &mut fmt::Formatter<'_>, label: &str, value: &str| {
+            writeln!(f, "  {label:<14}{}", crate::output::one_line(value))
+        };
+        for (label, value) in lines {
+            line(f, label, &value.to_string())?;
+        }
+        let hub = &self.hub;
+        let lists = [
+            ("aliases", listed(&settings.configuration.aliases)),
+            ("home", listed(&hub.home)),
+            ("addresses", listed(&hub.addresses)),
+        ];
+        let endpoints = hub
+            .routing
+            .iter()
+            .flat_map(|routing| routing.document.endpoints.iter());
+        let endpoints = endpoints.map(|(_, endpoint)| {
+            let paused = if endpoint.is_paused == Some(true) {
+                " (paused)"
+            } else {
+                ""
+            };
+            (
+                "endpoint",
+                format!(
+                    "{} to {}{paused}",
+                    endpoint.name,
+                    listed(endpoint.servers())
+                ),
             )
-        })
+        });
+        let mut further = lists
+            .into_iter()
+            .filter(|(_, list)| !list.is_empty())
+            .chain(endpoints);
+        further.try_for_each(|(label, value)| line(f, label, &value))
     }
+}
+
+fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
 }
 
 #[cfg(test)]

@@ -166,11 +166,19 @@ impl Fetch<'_> {
                     .download(&of_partition("events"), &[("from", &from), ("to", &to)])
                     .await?
             }
-            _ => {
-                self.client
-                    .download(&["admin", "backup", "hub"], &[])
-                    .await?
-            }
+            _ => match self
+                .client
+                .download(&["admin", "backup", "record"], &[])
+                .await
+            {
+                // The node runs release 0.2.
+                Err(error) if error.is_not_found() => {
+                    self.client
+                        .download(&["admin", "backup", "hub"], &[])
+                        .await?
+                }
+                answer => answer?,
+            },
         })
     }
 

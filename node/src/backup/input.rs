@@ -1,5 +1,6 @@
 //! Reads a backup from its beginning to its end.
 
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -38,20 +39,63 @@ impl InputArgs {
     /// It cannot be read or decrypted, or is not whole; what `visit` fails with.
     pub(crate) fn read(
         &self,
-        mut visit: impl FnMut(Found) -> anyhow::Result<()>,
+        visit: impl FnMut(Found) -> anyhow::Result<()>,
     ) -> anyhow::Result<Backup> {
-        let unusable = || format!("cannot use {}", files::shown(&self.file, "input"));
+        self.read_and_copy(io::sink(), visit)
+    }
+
+    /// As [`InputArgs::read`], and writes the decrypted bytes to `copy` as they are read.
+    pub(crate) fn read_and_copy(
+        &self,
+        copy: impl Write,
+        visit: impl FnMut(Found) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Backup> {
+        let unusable = format!("cannot use {}", files::shown(&self.file, "input"));
         let input =
-            decrypt(files::open(&self.file)?, self.key.as_deref()).with_context(unusable)?;
-        let mut frames = FrameReader::new(input).with_context(unusable)?;
+            decrypt(files::open(&self.file)?, self.key.as_deref()).context(unusable.clone())?;
         let bar = Bar::of_file(&self.file);
-        let mut contents = Contents::default();
-        while let Some(frame) = frames.next().with_context(unusable)? {
-            if let Some(found) = contents.add(frame).with_context(unusable)? {
-                visit(found)?;
+        read_frames(Tee { input, copy }, &unusable, |at| bar.at(at), visit)
+    }
+}
+
+/// Reads a backup that is not encrypted, and checks its hub's records as a restore needs them. `unusable` goes in front
+/// of the backup's own faults, and `progress` is told the bytes that were read.
+///
+/// # Errors
+/// As [`InputArgs::read`].
+pub(crate) fn read_frames(
+    input: impl Read,
+    unusable: &str,
+    progress: impl Fn(u64),
+    mut visit: impl FnMut(Found) -> anyhow::Result<()>,
+) -> anyhow::Result<Backup> {
+    let unusable = || unusable.to_owned();
+    let mut frames = FrameReader::new(input).with_context(unusable)?;
+    let mut contents = Contents::default();
+    while let Some(frame) = frames.next().with_context(unusable)? {
+        if let Some(found) = contents.add(frame).with_context(unusable)? {
+            if let Found::Hub(hub) = &found {
+                hub.validate().with_context(unusable)?;
             }
-            bar.at(frames.position());
+            visit(found)?;
         }
-        contents.finish().with_context(unusable)
+        progress(frames.position());
+    }
+    let backup = contents.finish().with_context(unusable)?;
+    backup.hub.validate().with_context(unusable)?;
+    Ok(backup)
+}
+
+/// Copies what is read.
+struct Tee<R, W> {
+    input: R,
+    copy: W,
+}
+
+impl<R: Read, W: Write> Read for Tee<R, W> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.input.read(buffer)?;
+        self.copy.write_all(&buffer[..length])?;
+        Ok(length)
     }
 }

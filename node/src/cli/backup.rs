@@ -26,8 +26,8 @@ Examples:
   roost backup verify hub.backup --key backup.key
 
 A backup holds identities, twins, policies, settings, authorities, consumer groups, checkpoints,
-messages, dead letters, feedback and events. All keys of the hub are in it. The nodes' certificates
-and configuration files are not. `roost restore` brings it back.
+messages, dead letters, feedback, events and routes. All keys of the hub are in it. The nodes'
+certificates and configuration files are not. `roost restore` brings it back.
 
 A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
 
@@ -135,7 +135,7 @@ fn verify(input: &InputArgs) -> anyhow::Result<()> {
             .iter()
             .try_for_each(BackupRow::check)
             .with_context(|| format!("partition {id}")),
-        Found::Discard(_) => Ok(()),
+        Found::Hub(_) | Found::Discard(_) => Ok(()),
     })?;
     tell!(
         "{} is {}\n{backup}",

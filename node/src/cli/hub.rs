@@ -1,11 +1,14 @@
 //! `roost hub …`
 
 mod address;
+mod alias;
+mod ceiling;
 mod certificate;
 mod create;
 mod delete;
 mod list;
 mod relocate;
+mod rescue;
 mod set;
 
 use clap::{Args, Subcommand};
@@ -31,12 +34,13 @@ Several hubs in one cluster (docs/operations/hubs.md):
   roost hub list --connection-string cluster.key
   roost hub address add b.example.com 10.0.0.61 --connection-string cluster.key
   roost hub move b.example.com --to 4,5,6 --connection-string cluster.key
+  roost hub ceiling b.example.com retention.age=7d --connection-string cluster.key
   roost hub delete b.example.com --connection-string cluster.key
 
 A change is in force on all nodes when the command ends, and stays. What the configuration files of
 nodes say counts only when the first hub is created. docs/reference/settings.md explains every setting.";
 
-/// Create, move and delete hubs; show and change their settings, certificate and addresses
+/// Create, move, rescue and delete hubs; show and change their settings, certificate and addresses
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct HubArgs {
@@ -54,6 +58,9 @@ enum HubCommand {
     Delete(delete::DeleteArgs),
     Move(relocate::MoveArgs),
     Address(address::AddressArgs),
+    Alias(alias::AliasArgs),
+    Ceiling(ceiling::CeilingArgs),
+    Rescue(rescue::RescueArgs),
 }
 
 /// Show every setting, and its default where it has another value
@@ -78,6 +85,9 @@ impl HubArgs {
             HubCommand::Delete(args) => args.execute().await,
             HubCommand::Move(args) => args.execute().await,
             HubCommand::Address(args) => args.execute().await,
+            HubCommand::Alias(args) => args.execute().await,
+            HubCommand::Ceiling(args) => args.execute().await,
+            HubCommand::Rescue(args) => args.execute().await,
         }
     }
 }

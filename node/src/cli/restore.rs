@@ -1,17 +1,20 @@
 //! `roost restore`
 
+mod upload;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::{ArgGroup, Args};
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
-use roost_model::{DeviceId, Twin, UnitId, identity_key};
+use roost_http::RestoreOptions;
+use roost_model::{DeviceId, HubName, NodeId, Twin, UnitId, identity_key};
 use roost_partition::fork_twin;
 
-use crate::backup::{Found, InputArgs};
+use crate::backup::{Backup, Found, InputArgs, adjust};
 use crate::clock;
 use crate::config::NodeConfig;
 use crate::instance::Instance;
@@ -25,11 +28,17 @@ const ERRORS: &str = "roost-restore.errors";
 const EXAMPLES: &str = "\
 Examples:
   roost restore hub.backup --config node.toml      the whole hub, into this node's empty folder
+  roost restore b.backup --cluster                 the whole hub, into the running cluster
   roost restore hub.backup --device thermostat-1   one device, into the running hub
-  roost restore a.backup b.backup --config node.toml
+  roost restore a.backup b.backup --config node.toml --homes --addresses
+  roost restore b.backup --cluster --name trial.example.com --pause-routes
 
-Whole hubs are restored on one node of a new cluster, before any of its nodes runs. Start that node
-first. The peers in its configuration start with empty folders and are sent their copies.
+With --config, hubs are restored on one node of a new cluster, before any of its nodes runs. Start
+that node first. The peers in its configuration start with empty folders and are sent their replicas.
+
+With --cluster, the hub is added to a running cluster, which needs the cluster key. Its name must be free.
+
+A restored hub's routes send to their endpoints at once, unless --pause-routes is given.
 
 A single device gets its keys, status, twin and modules back. Nothing else in the hub changes.";
 
@@ -41,12 +50,36 @@ pub(super) struct RestoreArgs {
     input: InputArgs,
 
     /// Backups of further hubs for the same cluster; the first backup becomes its first hub
-    #[arg(value_name = "MORE", conflicts_with = "device")]
+    #[arg(value_name = "MORE", conflicts_with_all = ["device", "cluster"])]
     further: Vec<PathBuf>,
 
     /// Restore everything into the empty data folder of this node
     #[arg(long, value_name = "FILE", group = "what", conflicts_with = "hub")]
     config: Option<PathBuf>,
+
+    /// Restore the hub into the running cluster, beside its other hubs; needs the cluster key
+    #[arg(long, group = "what", conflicts_with = "hub")]
+    cluster: bool,
+
+    /// Give the hub this name, and none of its aliases
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["device", "further", "addresses"])]
+    name: Option<HubName>,
+
+    /// The nodes on which the hub is to live, such as 4,5,6 [default: any]
+    #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with_all = ["device", "further", "homes"])]
+    nodes: Vec<u64>,
+
+    /// Confine each hub to the nodes that its backup names
+    #[arg(long, conflicts_with = "device")]
+    homes: bool,
+
+    /// Give each hub the floating IPs that its backup names
+    #[arg(long, conflicts_with = "device")]
+    addresses: bool,
+
+    /// Pause all endpoints, as for a trial; `roost endpoint resume` lets one send
+    #[arg(long, conflicts_with = "device")]
+    pause_routes: bool,
 
     /// Restore this device into the running hub; may be given several times
     #[arg(long, value_name = "ID", group = "what")]
@@ -60,7 +93,24 @@ impl RestoreArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match &self.config {
             Some(config) => self.restore_hubs(&NodeConfig::load(config)?).await,
+            None if self.cluster => {
+                let (client, options) = (
+                    ServiceClient::new(&self.target.resolve_cluster()?)?,
+                    self.options(),
+                );
+                upload::restore(&client, self.input, options).await
+            }
             None => self.restore_devices().await,
+        }
+    }
+
+    fn options(&self) -> RestoreOptions {
+        RestoreOptions {
+            name: self.name.clone(),
+            nodes: self.nodes.iter().copied().map(NodeId).collect(),
+            homes: self.homes,
+            addresses: self.addresses,
+            pause_routes: self.pause_routes,
         }
     }
 
@@ -74,11 +124,14 @@ impl RestoreArgs {
         for (file, hub) in files.zip((0..).map(UnitId)) {
             let backup = self.input.with_file(file).read(|found| {
                 Ok(match found {
+                    Found::Hub(_) => Ok(()),
                     Found::Rows(id, rows) => restore.write(hub, id, &rows),
                     Found::Discard(id) => restore.discard(hub, id),
                 }?)
             });
-            let backup = backup.with_context(failed)?;
+            let mut backup = backup.with_context(failed)?;
+            adjust(&mut backup.hub, &self.options());
+            check_nodes(&backup, config, !self.further.is_empty()).with_context(failed)?;
             summaries.push(backup.to_string());
             hubs.push((backup.hub, backup.partitions));
         }
@@ -143,6 +196,7 @@ impl RestoreArgs {
         let mut wanted = Vec::new();
         self.input.read(|found| {
             match found {
+                Found::Hub(_) => {}
                 Found::Discard(id) => wanted.retain(|(partition, _)| *partition != id),
                 Found::Rows(id, mut rows) => {
                     rows.retain(|row| self.device.iter().any(|device| row.describes(device)));
@@ -172,4 +226,32 @@ impl RestoreArgs {
         }
         Ok(identities.into_values().collect())
     }
+}
+
+/// Refuses a home outside the new cluster, and beside other hubs a name under which their clients dial the nodes.
+fn check_nodes(backup: &Backup, config: &NodeConfig, has_company: bool) -> anyhow::Result<()> {
+    let (cluster, name) = (
+        &config.cluster,
+        &backup.hub.unit.settings.configuration.name,
+    );
+    let is_listed = |node: &&NodeId| {
+        **node == cluster.me() || cluster.peers.iter().any(|peer| peer.id == node.get())
+    };
+    if let Some(node) = backup.hub.home.iter().find(|node| !is_listed(node)) {
+        bail!(
+            "{name} is to live on node {node}, which is not among cluster.peers: list it there, or move the hub afterwards"
+        );
+    }
+    let mut addresses = cluster
+        .peers
+        .iter()
+        .map(|peer| peer.address.clone())
+        .chain([cluster.advertised()]);
+    let is_first = config.hub.name == *name;
+    ensure!(
+        !has_company || is_first || !addresses.any(|address| name.matches(&address)),
+        "the hub's name {name} is the address of a node, so it would take over clients of the other hubs: restore it \
+         afterwards with --cluster --name"
+    );
+    Ok(())
 }

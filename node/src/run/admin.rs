@@ -9,7 +9,7 @@ use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
 };
-use roost_http::{Admin, AdminError};
+use roost_http::{Admin, AdminError, RestoreOptions, RestoredHub};
 use roost_model::{NodeId, PartitionId};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use tokio::task;
 
 use super::certificates::Certificates;
+use super::restore::restore;
 
 /// The cluster behind `/admin/cluster`.
 #[derive(Clone)]
@@ -62,9 +63,12 @@ impl NodeAdmin {
         let (hub, certificates) = (self.hub.clone(), self.certificates.clone());
         let surveys = async move { tokio::join!(hub.survey(), certificates.survey()) };
         let (mut status, expiring) = self.run(surveys).await?;
-        status
-            .notes
-            .extend(expiring.iter().map(ToString::to_string));
+        for expiry in expiring {
+            match expiry.stops_nodes() {
+                true => status.problems.push(expiry.to_string()),
+                false => status.notes.push(expiry.to_string()),
+            }
+        }
         serde_json::to_value(status).map_err(|error| AdminError::Unavailable(error.to_string()))
     }
 }
@@ -93,6 +97,18 @@ impl Admin for NodeAdmin {
                 BackupUnavailable::NoLeader(_) => AdminError::Unavailable(error.to_string()),
                 BackupUnavailable::OldRelease(_) => AdminError::Conflict(error.to_string()),
             })
+        }
+        .boxed()
+    }
+
+    fn restore(
+        &self,
+        backup: mpsc::Receiver<Bytes>,
+        options: RestoreOptions,
+    ) -> BoxFuture<'_, Result<RestoredHub, AdminError>> {
+        async move {
+            self.run(restore(self.cluster.clone(), backup, options))
+                .await?
         }
         .boxed()
     }
@@ -129,9 +145,9 @@ impl Admin for NodeAdmin {
                 match error {
                     RemovalError::Rejected(rejection) => refusal(&rejection),
                     RemovalError::Unavailable(_) => AdminError::Unavailable(error.to_string()),
-                    RemovalError::NeedsIt { .. } | RemovalError::NoLeader(_) => {
-                        AdminError::Conflict(error.to_string())
-                    }
+                    RemovalError::NeedsIt { .. }
+                    | RemovalError::NoLeader(_)
+                    | RemovalError::NoQuorum { .. } => AdminError::Conflict(error.to_string()),
                 }
             })
         }

@@ -213,6 +213,12 @@ impl Expiry {
         })
     }
 
+    /// Whether links between nodes, or connections to them, fail because of it. A hub's own certificates are its owner's.
+    pub(super) fn stops_nodes(&self) -> bool {
+        self.days_left.is_none()
+            && matches!(self.holder, Holder::Node { .. } | Holder::Server { .. })
+    }
+
     fn is_urgent(&self) -> bool {
         let urgent = URGENT.as_secs() / DAY.as_secs();
         self.days_left.is_none_or(|days| days < urgent)
@@ -271,7 +277,7 @@ mod tests {
                 .to_string()
                 .starts_with("the devices' authority factory runs out in 29 days")
         );
-        assert!(!month.is_urgent());
+        assert!(!month.is_urgent() && !month.stops_nodes());
         assert!(expiry_in(6).unwrap().is_urgent());
     }
 
@@ -283,7 +289,7 @@ mod tests {
             is_own: true,
         };
         let over = Expiry::of(holder, now.saturating_sub(DAY), now).unwrap();
-        assert!(over.is_urgent());
+        assert!(over.is_urgent() && over.stops_nodes());
         let text = over.to_string();
         assert!(
             text.starts_with("the certificate of node 3 has run out: "),

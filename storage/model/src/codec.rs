@@ -55,7 +55,7 @@ pub fn version(bytes: &[u8]) -> Option<u8> {
 /// Fails on a version of 0 or above `newest`, on lengths that the input cannot hold (see
 /// [`DECODE_LIMIT`]), and on bytes left over.
 pub fn decode<T: bincode::Decode<()>>(newest: u8, bytes: &[u8]) -> Result<(u8, T), CodecError> {
-    decode_with(newest, bytes, |_| ())
+    decode_with(newest, bytes, MEMORY_PER_BYTE, |_| ())
 }
 
 /// As [`decode`], for a type with a part deep inside that older versions wrote differently: that part's
@@ -64,12 +64,19 @@ pub fn decode_versioned<T: bincode::Decode<Version>>(
     newest: u8,
     bytes: &[u8],
 ) -> Result<T, CodecError> {
-    decode_with(newest, bytes, Version).map(|(_, value)| value)
+    decode_with(newest, bytes, MEMORY_PER_BYTE, Version).map(|(_, value)| value)
+}
+
+/// Whether the releases before level 6 can decode these bytes. They reserve at most [`DECODE_LIMIT`] for any input.
+pub fn is_within_fixed_limit<T: bincode::Decode<Version>>(bytes: &[u8]) -> bool {
+    bytes.len() <= DECODE_LIMIT / MEMORY_PER_BYTE
+        || decode_with::<_, T>(u8::MAX, bytes, 0, Version).is_ok()
 }
 
 fn decode_with<Context, T: bincode::Decode<Context>>(
     newest: u8,
     bytes: &[u8],
+    memory_per_byte: usize,
     context: impl FnOnce(u8) -> Context,
 ) -> Result<(u8, T), CodecError> {
     let (&found, payload) = bytes.split_first().ok_or(CodecError::Empty)?;
@@ -79,7 +86,7 @@ fn decode_with<Context, T: bincode::Decode<Context>>(
     let config = bincode::config::standard().with_limit::<BINCODE_LIMIT>();
     let mut input = Input(payload);
     let mut decoder = DecoderImpl::new(&mut input, config, context(found));
-    let allowed = DECODE_LIMIT.saturating_add(payload.len().saturating_mul(MEMORY_PER_BYTE));
+    let allowed = DECODE_LIMIT.saturating_add(payload.len().saturating_mul(memory_per_byte));
     let value = decoder
         .claim_bytes_read(BINCODE_LIMIT.saturating_sub(allowed))
         .and_then(|()| T::decode(&mut decoder))

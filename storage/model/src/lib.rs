@@ -21,6 +21,7 @@
 //! | [`partition_hash`] | which partition a device lives in |
 //! | [`error_code`], [`limits`] | the numbers of the service contract |
 //! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
+//! | [`document`] | the kinds of documents that the meta group stores for a hub |
 //! | [`text`] | files, pipes and pasted values as people and programs save them |
 //! | [`nearest`] | the name that was meant by a mistyped one |
 //! | [`codec`], [`level`] | the one way in and out of versioned bincode, and what releases have in common |
@@ -30,6 +31,7 @@ pub mod channel;
 pub mod codec;
 pub mod configuration;
 pub mod connection_string;
+pub mod document;
 pub mod duration;
 mod edge_scope;
 pub mod error_code;

@@ -34,6 +34,16 @@ pub const MAX_ALIASES: usize = 256;
 /// Characters of a shared access policy's name.
 pub const MAX_POLICY_NAME_CHARS: usize = 64;
 
+// A hub's share of the meta group. Ours.
+
+/// Stored bytes of a hub's policies, certificate authorities, revocation lists and consumer groups together. It holds
+/// [`MAX_AUTHORITIES`] lists of [`MAX_CRL_BYTES`].
+pub const MAX_HUB_SETTINGS_BYTES: usize = 8 * 1024 * 1024;
+/// Stored bytes of one document of a hub.
+pub const MAX_DOCUMENT_BYTES: usize = 1024 * 1024;
+/// Stored bytes of all documents of a hub.
+pub const MAX_HUB_DOCUMENTS_BYTES: usize = 32 * 1024 * 1024;
+
 // Access control: developer guide, "Control access" and "Authenticate identities with X.509 certificates".
 
 /// Shared access policies with ServiceConnect among a hub's.
@@ -152,6 +162,10 @@ pub const MAX_QUERY_GROUPS: usize = 10_000;
 pub const MAX_QUERY_GROUP_BYTES: usize = 8 * 1024 * 1024;
 /// Bytes of a path that is indexed.
 pub const MAX_INDEX_PATH_BYTES: usize = 512;
+
+/// Indexed paths of a partition, whatever `max_indexed_paths` says: their list is one row, which must fit a frame
+/// between nodes.
+pub const MAX_INDEXED_PATHS: u32 = 4096;
 
 /// Endpoints of a hub's routing; IoT Hub has 10.
 pub const MAX_ENDPOINTS: usize = 100;

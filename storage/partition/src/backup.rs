@@ -8,6 +8,8 @@
 //! Retention goes on while events are read. When a page begins later than the one before it ended, everything older
 //! has been dropped at the hub, and is dropped from what is restored.
 
+mod check;
+
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -89,6 +91,7 @@ impl PartitionBackup {
             |row: &&BackupRow| row.table == PARTITION && row.tail[..] == partition_row::TAIL;
         if let Some(own) = rows.iter().find(is_own) {
             self.row = PartitionRow::decode(self.row.partition, &own.value)?;
+            check::counters(&self.row)?;
             self.run = self.row.begin..self.row.begin;
         }
         Ok(rows)
@@ -252,21 +255,13 @@ impl BackupRow {
         Ok(Some((table::identity::parse_key(&self.tail)?, twin)))
     }
 
-    /// Decodes the identity, twin or events in it.
+    /// Decodes everything in it, as the hub will.
     ///
     /// # Errors
     /// The row is damaged.
     pub fn check(&self) -> Result<(), PartitionError> {
+        check::row(self.table, &self.tail, &self.value)?;
         self.identity()?;
-        self.twin()?;
-        if self.table == EVENT {
-            let batch = event::decode(&self.tail, self.value.clone())?;
-            if !event::is_gap(&batch)
-                && let Some(error) = batch.iter().find_map(Result::err)
-            {
-                return Err(PartitionError::row("event", error));
-            }
-        }
-        Ok(())
+        self.twin().map(drop)
     }
 }

@@ -70,6 +70,21 @@ pub fn fork(
     members: Bytes,
     at: Timestamp,
 ) -> Result<Position, PartitionError> {
+    fork_in_term(store, group, id, members, at, 0)
+}
+
+/// As [`fork`], with a position of at least this term.
+///
+/// # Errors
+/// As [`fork`].
+pub fn fork_in_term(
+    store: &StateStore,
+    group: GroupId,
+    id: PartitionId,
+    members: Bytes,
+    at: Timestamp,
+    least_term: u64,
+) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
     end_sessions(&rows, at)?;
     raise_twin_versions(&rows, at)?;
@@ -83,7 +98,7 @@ pub fn fork(
     }
     let position = Position {
         index: row.position.map_or(0, |last| last.index) + 1,
-        term: row.position.map_or(0, |last| last.term) + 1,
+        term: least_term.max(row.position.map_or(0, |last| last.term) + 1),
     };
     row.position = Some(position);
     let prefix = rows.prefix;
@@ -94,6 +109,38 @@ pub fn fork(
     batch.put(PARTITION, &prefix.key(&partition_row::TAIL), &row.encode());
     store.write(batch)?;
     Ok(position)
+}
+
+/// The number of the first event in each partition of a hub that is created at this time. A former hub of the same
+/// name has stayed below it, so no receiver takes the new events for repeats.
+pub fn first_event_at(at: Timestamp) -> SequenceNumber {
+    let millis = at.since(ORIGIN).min(HORIZON).as_millis() as u64;
+    SequenceNumber(millis * (PARTITION_JUMP.floor_per_second / 1000))
+}
+
+/// Lets the stream of a replica that has no rows yet begin at `first`. The group must not be open. All replicas of a
+/// partition must be given the same number before their first entry.
+///
+/// # Errors
+/// A database error.
+pub fn begin_stream_at(
+    store: &StateStore,
+    group: GroupId,
+    id: PartitionId,
+    first: SequenceNumber,
+) -> Result<(), PartitionError> {
+    let rows = Rows::current(store, group)?;
+    if rows.get(PARTITION, &partition_row::TAIL)?.is_some() {
+        return Ok(());
+    }
+    let (mut row, mut batch) = (PartitionRow::new(id), Batch::default());
+    skip_event_numbers(&rows, &mut row, first, &mut batch);
+    batch.put(
+        PARTITION,
+        &rows.prefix.key(&partition_row::TAIL),
+        &row.encode(),
+    );
+    Ok(store.write(batch)?)
 }
 
 /// The bytes of a twin after a [`fork`] at that time.

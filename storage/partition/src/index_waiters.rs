@@ -1,8 +1,9 @@
 //! Read views of a replica as of one log entry, while it applies more.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 use std::sync::Weak;
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,35 +26,55 @@ struct Waiter {
     alive: Weak<()>,
 }
 
+/// The receiving end of a waiter.
+#[derive(Debug)]
+pub(crate) struct AwaitedView {
+    view: Receiver<ReadView>,
+    _alive: Arc<()>,
+}
+
+impl AwaitedView {
+    /// The view, if its entry has been applied.
+    pub(crate) fn take(self) -> Option<ReadView> {
+        self.view.try_recv().ok()
+    }
+
+    /// Blocks for at most `timeout`.
+    pub(crate) fn wait(self, timeout: Duration) -> Option<ReadView> {
+        self.view.recv_timeout(timeout).ok()
+    }
+}
+
 impl IndexWaiters {
-    /// Returns a view as of the entry `index`, blocking for at most `timeout`. `None` on a timeout, or when
-    /// later entries were applied already.
-    pub(crate) fn wait_for_view(
+    /// Asks for a view as of the entry `index`. `None` when later entries were applied already.
+    pub(crate) fn await_view(
         &self,
         index: u64,
-        timeout: Duration,
         open_view: impl FnOnce() -> Result<ReadView, PartitionError>,
-    ) -> Result<Option<ReadView>, PartitionError> {
-        let alive = Arc::new(());
-        let receiver = {
-            // `apply` takes this lock after each write, so no entry is missed between the check and the
-            // registration.
-            let mut waiting = self.waiting.lock();
-            let now = open_view()?;
-            let applied = now.applied().position.map_or(0, |last| last.index);
-            if applied >= index {
-                return Ok((applied == index).then_some(now));
+    ) -> Result<Option<AwaitedView>, PartitionError> {
+        // `apply` takes this lock after each write, so no entry is missed between the check and the
+        // registration.
+        let mut waiting = self.waiting.lock();
+        let now = open_view()?;
+        let applied = now.applied().position.map_or(0, |last| last.index);
+        let (alive, (sender, view)) = (Arc::new(()), sync_channel(1));
+        match applied.cmp(&index) {
+            Ordering::Greater => return Ok(None),
+            // The channel has room for it.
+            Ordering::Equal => drop(sender.try_send(now)),
+            Ordering::Less => {
+                waiting.retain(|waiter| waiter.alive.strong_count() > 0);
+                waiting.push(Waiter {
+                    index,
+                    view: sender,
+                    alive: Arc::downgrade(&alive),
+                });
             }
-            waiting.retain(|waiter| waiter.alive.strong_count() > 0);
-            let (view, receiver) = sync_channel(1);
-            waiting.push(Waiter {
-                index,
-                view,
-                alive: Arc::downgrade(&alive),
-            });
-            receiver
-        };
-        Ok(receiver.recv_timeout(timeout).ok())
+        }
+        Ok(Some(AwaitedView {
+            view,
+            _alive: alive,
+        }))
     }
 
     /// The number of entries to apply first, if an awaited entry has others behind it.

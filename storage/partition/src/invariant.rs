@@ -1,4 +1,4 @@
-//! The invariants of a partition. For tests and simulations; reads every row.
+//! The invariants of a partition. For tests, simulations and restores; reads every row.
 
 mod counters;
 mod events;
@@ -34,6 +34,19 @@ pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
     queues::check(reader, &mut found)?;
     feedback::check(reader, &mut found)?;
     indexes::check(reader, &mut found)?;
+    Ok(found.violations)
+}
+
+/// Checks the rules that tie counters to rows, without reading events. A restore into a running cluster relies on them:
+/// a wrong counter would stop every replica that applies a later command.
+///
+/// # Errors
+/// As [`check`].
+pub fn check_counters(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
+    let mut found = Findings::default();
+    counters::check(reader, &mut found)?;
+    queues::check(reader, &mut found)?;
+    feedback::check(reader, &mut found)?;
     Ok(found.violations)
 }
 

@@ -15,6 +15,7 @@
 //!  query       answers to queries over twins; index: which paths have an index
 //!  export ─► chunks ─► import     a replica's rows, for another one
 //!  backup      the same for a file, and back; fork: a copy that goes on in a new cluster
+//!  scrub       checksums of slices of the rows, to compare replicas while they serve
 //!  table/*     one kind of row each; the registry of keys
 //!  unit        the data of a whole hub: its shard of the events, its removal
 //!  invariant   what must hold at all times
@@ -51,6 +52,7 @@ mod reader;
 mod rejection;
 mod released;
 pub mod retention;
+mod scrub;
 mod session;
 mod sessions;
 mod settings;
@@ -69,7 +71,7 @@ pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
 pub use export::Export;
 pub use flusher::Flusher;
-pub use fork::{fork, fork_twin};
+pub use fork::{begin_stream_at, first_event_at, fork, fork_in_term, fork_twin};
 pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
@@ -98,6 +100,7 @@ pub use rejection::{AppendRejection, Rejection};
 #[expect(deprecated, reason = "released names stay available")]
 pub use released::KeptLetter;
 pub use roost_model::DetachReason;
+pub use scrub::{PendingView, RowCursor, SliceChecksum};
 pub use session::{EndedSession, SessionState};
 pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
 pub use table::checkpoint::Checkpoint;

@@ -101,14 +101,19 @@ impl ReadView {
         let mut digest = Digest::default();
         for table in OF_A_PARTITION {
             self.walk(table, &self.first_tail(table), |tail, value| {
-                digest.update(&(table.0 as u64).to_le_bytes());
-                digest.update(&(tail.len() as u64).to_le_bytes());
-                digest.update(&(value.len() as u64).to_le_bytes());
-                digest.update(tail);
-                digest.update(value);
+                add_row(&mut digest, table, tail, value);
                 true
             })?;
         }
         Ok(digest.finish())
     }
+}
+
+/// Adds a row to a checksum.
+pub(crate) fn add_row(digest: &mut Digest, table: TableId, tail: &[u8], value: &[u8]) {
+    for number in [table.0, tail.len(), value.len()] {
+        digest.update(&(number as u64).to_le_bytes());
+    }
+    digest.update(tail);
+    digest.update(value);
 }

@@ -30,6 +30,7 @@ use crate::error::PartitionError;
 use crate::index::{Catalog, IndexPath};
 use crate::position::Position;
 use crate::read_view::ReadView;
+use crate::scrub::PendingView;
 use crate::shared::{Published, Shared};
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
@@ -77,13 +78,23 @@ impl Reader {
         index: u64,
         patience: Duration,
     ) -> Result<Option<u64>, PartitionError> {
+        let Some(PendingView { view, _guard }) = self.view_at(index)? else {
+            return Ok(None);
+        };
+        view.wait(patience)
+            .map(|view| view.fingerprint())
+            .transpose()
+    }
+
+    /// Asks for a view as of the entry `index`, without waiting for it. `None` when later entries were applied already.
+    ///
+    /// # Errors
+    /// A database error, damaged rows.
+    pub fn view_at(&self, index: u64) -> Result<Option<PendingView>, PartitionError> {
         let _guard = self.shared.export_guard();
         let now = || ReadView::new(self.store.view(), self.shared.published().prefix, self.id);
-        let view = self
-            .shared
-            .index_waiters
-            .wait_for_view(index, patience, now)?;
-        view.map(|view| view.fingerprint()).transpose()
+        let view = self.shared.index_waiters.await_view(index, now)?;
+        Ok(view.map(|view| PendingView { view, _guard }))
     }
 
     /// The paths that have an index, built or not.

@@ -9,6 +9,7 @@ mod isolation;
 mod life;
 mod rights;
 mod settings;
+mod share;
 mod site;
 
 use std::sync::LazyLock;

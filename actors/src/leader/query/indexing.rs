@@ -47,7 +47,11 @@ impl Default for Usage {
 impl Indexing {
     /// Records the index that a query used, and requests one that it missed.
     pub(crate) fn record_use(&self, leadership: &Leadership, run: &QueryRun) {
-        let most = leadership.context.limits().max_indexed_paths;
+        let most = leadership
+            .context
+            .limits()
+            .max_indexed_paths
+            .min(roost_model::limits::MAX_INDEXED_PATHS);
         if run.used.is_none() && (run.unindexed.is_empty() || most == 0) {
             return;
         }

@@ -34,8 +34,13 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn add(mut call: Call) -> Answer {
     let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
-    call.on_cluster(|cluster| async move { cluster.add_address(unit, ip).await })
-        .await??;
+    call.on_cluster(|cluster| async move {
+        cluster
+            .add_address(unit, ip)
+            .await
+            .map_err(|error| cluster.name_the_holder(error))
+    })
+    .await??;
     list(call).await
 }
 

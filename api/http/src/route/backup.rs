@@ -28,6 +28,18 @@ pub(crate) async fn hub(call: Call) -> Answer {
     stream_part(&call, BackupPart::Hub).await
 }
 
+/// Reads the same with the hub's documents, home and addresses, which release 0.2 cannot read. Roost's own.
+///
+/// The body has pieces like that of `/admin/backup/hub`.
+#[utoipa::path(get, path = "/admin/backup/record", tag = "admin", operation_id = "backUpRecord",
+    responses(
+        (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn record(call: Call) -> Answer {
+    stream_part(&call, BackupPart::HubWithDocuments).await
+}
+
 /// Reads a partition without its events, as it is at one moment, for `roost backup`. Roost's own.
 ///
 /// The body has pieces like that of `/admin/backup/hub`.

@@ -32,7 +32,9 @@ pub(crate) async fn get(mut call: Call) -> Answer {
 
 /// Begins to move a hub with its addresses to other nodes, while it serves. Roost's own.
 ///
-/// Refused with 409 while another move is under way, and if a new node is down or lacks room.
+/// Refused with 409 while another move is under way, if a partition has no leader, and if a new node is down or lacks
+/// room. The same `to` with a `rate` changes the rate of the move that is under way. A hub that lives on these nodes
+/// already is only confined to them.
 #[utoipa::path(post, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "moveHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     request_body = HubMoveRequest,
@@ -58,8 +60,19 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
     }
     let nodes: Vec<u64> = to.iter().map(|node| node.get()).collect();
     Record::set_details(&call.request, &format!("to={nodes:?}; rate={rate}"));
-    call.on_cluster(|cluster| async move { cluster.begin_move(unit, to, rate).await })
-        .await??;
+    let has_rate = request.rate.is_some();
+    call.on_cluster(|cluster| async move {
+        let is_same_move = cluster
+            .meta()
+            .borrow()
+            .move_of(unit)
+            .is_some_and(|moving| moving.to == to);
+        match is_same_move && has_rate {
+            true => cluster.set_move_rate(unit, rate).await,
+            false => cluster.begin_move(unit, to, rate).await,
+        }
+    })
+    .await??;
     respond::with_status(
         StatusCode::ACCEPTED,
         &serde_json::json!({ "to": nodes, "rate": rate }),

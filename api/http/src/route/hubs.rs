@@ -52,8 +52,13 @@ pub(crate) async fn create(mut call: Call) -> Answer {
             .map(|policy| (policy.name.clone(), connection_string(name, policy)))
             .collect(),
     };
-    call.on_cluster(|cluster| async move { cluster.create_hub_on(unit, home).await })
-        .await??;
+    call.on_cluster(|cluster| async move {
+        cluster
+            .create_hub_on(unit, home)
+            .await
+            .map_err(|error| cluster.name_the_holder(error))
+    })
+    .await??;
     respond::with_status(StatusCode::CREATED, &created)
 }
 

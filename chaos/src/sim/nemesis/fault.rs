@@ -52,7 +52,7 @@ pub(in crate::sim) enum Fault {
 // === impl Fault ===
 
 impl Fault {
-    pub(super) fn install(self, world: &mut World) -> anyhow::Result<()> {
+    pub(in crate::sim) fn install(self, world: &mut World) -> anyhow::Result<()> {
         match self {
             Fault::Crash { node, loss } => world.crash(node, loss)?,
             Fault::PowerCut { loss } => {
@@ -85,7 +85,7 @@ impl Fault {
     }
 
     /// Takes it away, and leaves what `others` that last do to the same parts of the world.
-    pub(super) fn remove(self, world: &mut World, others: &[Fault]) -> anyhow::Result<()> {
+    pub(in crate::sim) fn remove(self, world: &mut World, others: &[Fault]) -> anyhow::Result<()> {
         match self {
             Fault::Crash { .. } | Fault::PowerCut { .. } => {
                 let nodes: Vec<NodeId> = world.nodes.keys().copied().collect();

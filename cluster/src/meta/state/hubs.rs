@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use roost_engine::GroupId;
 use roost_model::limits::MAX_PARTITIONS;
-use roost_model::{HubConfiguration, HubName, NodeId, PartitionId, SharedAccessPolicy, UnitId};
+use roost_model::{
+    HubConfiguration, HubName, NodeId, PartitionId, SequenceNumber, SharedAccessPolicy, UnitId,
+};
 
 use super::{MetaState, UnitRecord};
 use crate::ids::{FIRST_UNIT, LAST_UNIT, partition_group, partition_of_group};
@@ -12,7 +14,7 @@ use crate::meta::command::NewUnit;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubCertificate;
 
-/// The settings of all hubs are one row, which every change writes anew.
+/// Every node keeps the settings and documents of all hubs in memory.
 const MAX_HUBS: usize = 100;
 /// A partition takes up to three of the 4,096 streams between two nodes.
 const MAX_CLUSTER_PARTITIONS: usize = 1024;
@@ -40,7 +42,10 @@ impl MetaState {
     /// Whether a hub was there and is gone. A state that lags, as after a crash, also lacks hubs that are still to
     /// come, and their data must stay.
     pub fn is_deleted(&self, unit: UnitId) -> bool {
-        unit != FIRST_UNIT && unit <= self.last_unit && !self.units.contains_key(&unit)
+        unit != FIRST_UNIT
+            && unit <= self.last_unit
+            && !self.units.contains_key(&unit)
+            && !self.restores.contains_key(&unit)
     }
 
     /// The partitions of all hubs with the nodes that should hold them.
@@ -76,16 +81,38 @@ impl MetaState {
         unit: NewUnit,
         home: BTreeSet<NodeId>,
     ) -> Result<MetaOutcome, MetaRejection> {
+        // Keys are random, so equal settings mean that this very command comes a second time.
+        let is_repeated = |known: &UnitRecord| known.settings == unit.settings;
+        if self.cluster_key.is_some() && self.units.values().any(is_repeated) {
+            return Ok(MetaOutcome::Revised(self.revision));
+        }
+        self.check_new_unit(&unit, &home)?;
+        self.insert_unit(self.next_unit()?, unit, home);
+        Ok(self.next_revision())
+    }
+
+    pub(super) fn create_numbered_unit(
+        &mut self,
+        unit: NewUnit,
+        home: BTreeSet<NodeId>,
+        first_event: SequenceNumber,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        let last = self.last_unit;
+        let outcome = self.create_unit(unit, home)?;
+        if self.last_unit != last {
+            self.first_events.insert(self.last_unit, first_event);
+        }
+        Ok(outcome)
+    }
+
+    /// Refuses a further hub whose names are taken, or for which the cluster has no room.
+    pub(super) fn check_new_unit(
+        &self,
+        unit: &NewUnit,
+        home: &BTreeSet<NodeId>,
+    ) -> Result<(), MetaRejection> {
         if self.cluster_key.is_none() {
             return Err(MetaRejection::NoClusterKey);
-        }
-        // Keys are random, so equal settings mean that this very command comes a second time.
-        if self
-            .units
-            .values()
-            .any(|known| known.settings == unit.settings)
-        {
-            return Ok(MetaOutcome::Revised(self.revision));
         }
         self.check_names_are_free(None, &unit.settings.configuration)?;
         if !(1..=MAX_PARTITIONS).contains(&unit.partitions) || unit.replication == 0 {
@@ -97,12 +124,14 @@ impl MetaState {
         if self.placements().count() + usize::from(unit.partitions) > MAX_CLUSTER_PARTITIONS {
             return Err(MetaRejection::TooManyPartitions(MAX_CLUSTER_PARTITIONS));
         }
-        if self.last_unit == LAST_UNIT {
-            return Err(MetaRejection::UnitIdsUsedUp);
+        self.check_home(home, unit.replication)
+    }
+
+    pub(super) fn next_unit(&self) -> Result<UnitId, MetaRejection> {
+        match self.last_unit {
+            LAST_UNIT => Err(MetaRejection::UnitIdsUsedUp),
+            UnitId(last) => Ok(UnitId(last + 1)),
         }
-        self.check_home(&home, unit.replication)?;
-        self.insert_unit(UnitId(self.last_unit.0 + 1), unit, home);
-        Ok(self.next_revision())
     }
 
     /// Refuses a hub that would begin with a partition without a majority. Its voters could never be changed.
@@ -121,7 +150,11 @@ impl MetaState {
         Ok(())
     }
 
-    fn first_placement(&self, unit: &NewUnit, home: &BTreeSet<NodeId>) -> Vec<Vec<NodeId>> {
+    pub(crate) fn first_placement(
+        &self,
+        unit: &NewUnit,
+        home: &BTreeSet<NodeId>,
+    ) -> Vec<Vec<NodeId>> {
         let unplaced = vec![Vec::new(); usize::from(unit.partitions)];
         self.load_without(None)
             .plan(&unplaced, home, unit.replication, 1)
@@ -150,6 +183,8 @@ impl MetaState {
         self.units.remove(&unit);
         self.certificates.remove(&unit);
         self.routing.remove(&unit);
+        self.documents.remove(&unit);
+        self.first_events.remove(&unit);
         self.homes.remove(&unit);
         self.usage.weights.remove(&unit);
         self.moving.take_if(|moving| moving.unit == unit);

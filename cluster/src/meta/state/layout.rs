@@ -13,12 +13,32 @@ use roost_model::codec::Version;
 use super::MetaState;
 use crate::meta::version::decode_since;
 
+/// The state without the parts that have rows of their own: hubs, routing and documents.
+pub(crate) struct Head<'a>(pub(crate) &'a MetaState);
+
+impl Encode for Head<'_> {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        self.0.encode_with(&MetaState::default(), encoder)
+    }
+}
+
 impl Encode for MetaState {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        self.encode_with(self, encoder)
+    }
+}
+
+impl MetaState {
+    /// Encodes this state with the hubs, routing and documents of `hubs`.
+    fn encode_with<E: Encoder>(
+        &self,
+        hubs: &MetaState,
+        encoder: &mut E,
+    ) -> Result<(), EncodeError> {
         self.cluster.encode(encoder)?;
         self.nodes.encode(encoder)?;
         self.retired.encode(encoder)?;
-        self.units.encode(encoder)?;
+        hubs.units.encode(encoder)?;
         if self.level > Level::FIRST {
             self.level.encode(encoder)?;
         }
@@ -35,7 +55,12 @@ impl Encode for MetaState {
             self.addresses.encode(encoder)?;
         }
         if self.level >= Level::ROUTES {
-            self.routing.encode(encoder)?;
+            hubs.routing.encode(encoder)?;
+        }
+        if self.level >= Level::DOCUMENTS {
+            hubs.documents.encode(encoder)?;
+            self.first_events.encode(encoder)?;
+            self.restores.encode(encoder)?;
         }
         Ok(())
     }
@@ -58,6 +83,9 @@ impl Decode<Version> for MetaState {
             usage: decode_since(Level::MOVES, decoder)?,
             addresses: decode_since(Level::MOVES, decoder)?,
             routing: decode_since(Level::ROUTES, decoder)?,
+            documents: decode_since(Level::DOCUMENTS, decoder)?,
+            first_events: decode_since(Level::DOCUMENTS, decoder)?,
+            restores: decode_since(Level::DOCUMENTS, decoder)?,
         })
     }
 }

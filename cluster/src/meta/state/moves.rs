@@ -37,6 +37,18 @@ impl MetaState {
         self.nodes.keys().filter(lives_on).copied().collect()
     }
 
+    /// Whether a hub lives on exactly these nodes, and has another home or none.
+    pub(crate) fn would_only_confine(&self, unit: UnitId, to: &BTreeSet<NodeId>) -> bool {
+        let has_enough = self
+            .units
+            .get(&unit)
+            .is_some_and(|hub| self.check_home(to, hub.replication).is_ok());
+        has_enough
+            && self.move_of(unit).is_none()
+            && *to == self.nodes_of(unit)
+            && self.homes.get(&unit) != Some(to)
+    }
+
     pub(super) fn change_placement(
         &mut self,
         change: PlacementCommand,
@@ -51,6 +63,18 @@ impl MetaState {
                     MovePhase::Copying => self.moving = None,
                     _ => return Err(MetaRejection::MoveHasSwitched),
                 }
+            }
+            PlacementCommand::CreateNumberedUnit {
+                unit,
+                home,
+                first_event,
+            } => {
+                return self.create_numbered_unit(*unit, home, first_event);
+            }
+            PlacementCommand::SetHome(unit, home) => self.confine(unit, home)?,
+            PlacementCommand::SetRate(unit, rate) => {
+                let moving = self.moving.as_mut().filter(|moving| moving.unit == unit);
+                moving.ok_or(MetaRejection::NotMoving)?.rate = rate;
             }
         }
         Ok(self.next_revision())
@@ -90,6 +114,16 @@ impl MetaState {
         Ok(())
     }
 
+    /// Sets the home of a hub that need not move for it.
+    fn confine(&mut self, unit: UnitId, home: BTreeSet<NodeId>) -> Result<(), MetaRejection> {
+        self.settings(unit)?;
+        if self.homes.get(&unit) != Some(&home) && !self.would_only_confine(unit, &home) {
+            return Err(MetaRejection::PreconditionFailed);
+        }
+        self.set_home(unit, home);
+        Ok(())
+    }
+
     fn end_phase(&mut self, id: u64, phase: MovePhase) -> Result<(), MetaRejection> {
         let current = self
             .moving
@@ -110,7 +144,7 @@ impl MetaState {
         Ok(())
     }
 
-    pub(super) fn check_home(
+    pub(crate) fn check_home(
         &self,
         home: &BTreeSet<NodeId>,
         copies: u8,

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use roost_model::UnitId;
 use roost_model::routing::HubRouting;
+use roost_model::{Level, UnitId};
 
 use super::MetaState;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 
-/// The settings of all hubs are one row, which must stay far below what a decoder takes.
+/// Before level 6 the settings of all hubs are one row, which must stay far below what those releases can decode.
 const MAX_CLUSTER_ROUTING_BYTES: usize = 4 << 20;
 
 impl MetaState {
@@ -26,7 +26,9 @@ impl MetaState {
             }
             let others = self.routing.iter().filter(|(id, _)| **id != unit);
             let taken: usize = others.map(|(_, other)| other.stored_bytes()).sum();
-            if taken + routing.stored_bytes() > MAX_CLUSTER_ROUTING_BYTES {
+            if self.level < Level::DOCUMENTS
+                && taken + routing.stored_bytes() > MAX_CLUSTER_ROUTING_BYTES
+            {
                 return Err(MetaRejection::TooMuchRouting(MAX_CLUSTER_ROUTING_BYTES));
             }
             self.routing.insert(unit, routing);
@@ -38,8 +40,8 @@ impl MetaState {
 
 #[cfg(test)]
 mod tests {
+    use roost_model::Timestamp;
     use roost_model::routing::Routing;
-    use roost_model::{Level, Timestamp};
 
     use super::*;
     use crate::meta::MetaCommand;
@@ -76,8 +78,9 @@ mod tests {
     }
 
     #[test]
-    fn all_hubs_together_have_a_limit() {
+    fn all_hubs_together_have_a_limit_until_each_has_a_row_of_its_own() {
         let mut state = with_hubs(&[1; 17]);
+        state.level = Level::ROUTES;
         let large = after(&HubRouting::default(), MAX_CLUSTER_ROUTING_BYTES / 16 - 200);
         let units: Vec<UnitId> = state.units.keys().copied().collect();
         let set = |unit| state.try_apply(MetaCommand::SetRouting(unit, Arc::clone(&large)));
@@ -85,6 +88,12 @@ mod tests {
         assert_eq!(
             refused,
             [MetaRejection::TooMuchRouting(MAX_CLUSTER_ROUTING_BYTES)]
+        );
+        state.level = Level::DOCUMENTS;
+        assert!(
+            state
+                .try_apply(MetaCommand::SetRouting(state.last_unit, large))
+                .is_ok()
         );
     }
 }

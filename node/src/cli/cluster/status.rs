@@ -24,7 +24,8 @@ const FAR_BEHIND: u64 = 2000;
 
 /// Show the nodes, the hubs, and whether all is as it should be
 ///
-/// Ends with status 1 when a node is down, a partition has no leader, or a copy is missing or behind.
+/// Ends with status 1 when a node is down, a partition has no leader, a replica is missing, behind or differs, a
+/// disk is full, or a certificate of a node has expired.
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
     /// Print what the node answers as JSON
@@ -80,6 +81,10 @@ struct Node {
     needed: Option<String>,
     /// By how much its clock is ahead of the cluster's time.
     clock_offset_seconds: Option<f64>,
+    /// The version of its program. A node of release 0.2 tells only the levels of the others.
+    release: Option<String>,
+    newest_level: Option<u8>,
+    free_bytes: Option<u64>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -283,7 +288,7 @@ mod tests {
         }
         .to_string();
         assert!(
-            text.contains("  1     a:7600   up             1 + meta  2         2       -\n"),
+            text.contains("  1     a:7600   up             1 + meta  2         2       0.1.0    -          -\n"),
             "{text}"
         );
         assert!(text.contains("b:7600   down"), "{text}");

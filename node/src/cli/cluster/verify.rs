@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::hub_query;
 use crate::output::{Paint, one_line, say};
-use crate::service::{HubSummary, ServiceClient, TargetArgs};
+use crate::service::{HubSummary, ServiceClient, ServiceError, TargetArgs};
 
 /// How long the replicas of one partition may take to read all their rows.
 const LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -64,12 +64,22 @@ impl VerifyArgs {
             let query = hub_query(hub.as_deref());
             let id = partition.to_string();
             let path = ["admin", "cluster", "partitions", &id, "checksums"];
-            let compared: Comparison = client
-                .get_within(&path, &query, LIMIT)
-                .await?
-                .json()
-                .await?;
-            match compared.verdict() {
+            let compared = async {
+                client
+                    .get_within(&path, &query, LIMIT)
+                    .await?
+                    .json::<Comparison>()
+                    .await
+            };
+            let verdict = match compared.await {
+                Ok(compared) => compared.verdict(),
+                // A partition that cannot be compared must not hide a difference in the next one.
+                Err(error @ ServiceError::Refused(_)) if error.is_transient() => {
+                    Err(format!("not compared: {error}"))
+                }
+                Err(error) => return Err(error.into()),
+            };
+            match verdict {
                 Ok(text) => say!("{label}: {}", paint.good(text)),
                 Err(text) => {
                     odd += 1;

@@ -36,7 +36,8 @@ impl DeleteArgs {
         );
         if !self.yes {
             let warning = format!(
-                "This disconnects the clients of {name} and deletes its devices, twins, messages, events and keys."
+                "This disconnects the clients of {name} and deletes its devices, twins, messages, events and keys.\n\
+                 Only a backup can bring it back, with `roost restore FILE --cluster`."
             );
             confirm_name(name.as_str(), &warning, "--yes")?;
         }

@@ -21,11 +21,13 @@ Examples:
   roost hub move b.example.com --to 4,5,6
   roost hub move b.example.com --to 4,5,6 --rate 200MB --no-wait
   roost hub move b.example.com             follow a move that is under way
+  roost hub move b.example.com --to 4,5,6 --rate 1GB       again while it moves: changes the rate
   roost hub move b.example.com --abort     until it has switched to the new nodes
   roost hub move b.example.com --to all    spread it over all nodes again
 
 The hub serves meanwhile. Its partitions are copied, the new nodes take over, its addresses follow, and
-the old nodes free their disks. Ctrl-C leaves the move running. See docs/operations/moving-a-hub.md.";
+the old nodes free their disks. Ctrl-C leaves the move running. With the nodes on which it lives
+already, the hub is only confined to them. See docs/operations/moving-a-hub.md.";
 
 const POLL: Duration = Duration::from_millis(500);
 /// The node that is asked may die, or the address that leads to it may move.
@@ -88,6 +90,11 @@ impl MoveArgs {
         if let Some(to) = &to {
             let body = json!({ "to": to, "rate": self.rate.map(ByteSize::bytes) });
             client.send_json(Method::POST, &path, &body).await?;
+            let now = HubSummary::fetch(&client, name).await?;
+            if now.moving.is_none() && now.nodes == hub.nodes && now.home == *to && !to.is_empty() {
+                say!("{} {name} to nodes {}", paint.good("confined"), listed(to));
+                return Ok(());
+            }
         } else {
             ensure!(
                 hub.moving.is_some(),

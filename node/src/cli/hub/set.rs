@@ -49,7 +49,7 @@ impl SetArgs {
     }
 }
 
-fn assignment(text: &str) -> Result<(String, String), String> {
+pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((setting, value)) if !setting.is_empty() => Ok((setting.to_owned(), value.to_owned())),
         _ => Err("write for example limits.max_twin_depth=12".to_owned()),

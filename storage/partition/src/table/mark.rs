@@ -28,7 +28,7 @@ impl Mark {
         codec::encode(VERSION, &self.bytes)
     }
 
-    fn decode(tail: &[u8], value: &[u8]) -> Result<Self, PartitionError> {
+    pub(crate) fn decode(tail: &[u8], value: &[u8]) -> Result<Self, PartitionError> {
         let sequence: [u8; 8] = tail
             .strip_prefix(&[TAG])
             .and_then(|rest| rest.try_into().ok())

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use indicatif::HumanBytes;
+
 use super::{Node, Status};
 use crate::output::{Paint, Table, one_line};
 use crate::service::HubSummary;
@@ -54,7 +56,15 @@ impl fmt::Display for PartitionReport<'_> {
 
 fn nodes(status: &Status) -> Table {
     let mut table = Table::new([
-        "node", "address", "state", "leads", "replicas", "starts", "clock",
+        "node",
+        "address",
+        "state",
+        "leads",
+        "replicas",
+        "starts",
+        "release",
+        "disk free",
+        "clock",
     ]);
     for node in &status.nodes {
         let state = match (node.reachable, node.incarnation) {
@@ -70,10 +80,25 @@ fn nodes(status: &Status) -> Table {
             format!("{}{}", node.leads, if leads_meta { " + meta" } else { "" }),
             node.replicas.to_string(),
             node.incarnation.to_string(),
+            release(status, node),
+            node.free_bytes
+                .map_or("-".to_owned(), |bytes| HumanBytes(bytes).to_string()),
             clock(node),
         ]);
     }
     table
+}
+
+/// A node of an earlier release names no versions, but those of its time follow from what it tells.
+fn release(status: &Status, node: &Node) -> String {
+    let inferred = match node.newest_level {
+        Some(1) => "0.1.0",
+        Some(2..=5) => "0.2.0",
+        Some(_) => "later",
+        None if status.problems.is_none() && node.id == status.answered_by => "0.1.0",
+        None => "-",
+    };
+    one_line(node.release.as_deref().unwrap_or(inferred)).to_string()
 }
 
 /// `ok`, or by how many seconds it is off.

@@ -1,0 +1,117 @@
+//! The hub's [documents](roost_model::document), and the compare-and-set loop of everything in the meta group that
+//! has a version.
+
+use std::future::ready;
+
+use roost_cluster::{MetaCommand, MetaState};
+use roost_model::document::{Document, DocumentKey, StoredDocument};
+use roost_model::{ETag, ErrorCode, Precondition, codec};
+
+use super::HubClient;
+use crate::node::revocation::CATCH_UP;
+use crate::wire::error::HubError;
+
+impl HubClient {
+    /// A document with its version, as this node knows it.
+    ///
+    /// # Errors
+    /// 500001 when the stored bytes cannot be read.
+    pub(crate) fn document<D: Document>(&self, id: &str) -> Result<Option<(D, ETag)>, HubError> {
+        let meta = self.context.meta.borrow().clone();
+        let stored = meta.document(self.context.hub.id(), &DocumentKey::of::<D>(id));
+        stored
+            .map(|stored| Ok((read(stored)?, stored.etag)))
+            .transpose()
+    }
+
+    /// Replaces a document by what `change` makes of it; `None` stands for no document. `change` is called again when
+    /// another change comes first. The result is in force at every reachable node when this returns.
+    ///
+    /// # Errors
+    /// Those of `change`; 412001 when the precondition fails, 400004 past the hub's budget, 409000 before the cluster's
+    /// upgrade is finished. 503001 when the change was made, or may have been, and a partition has no leader.
+    pub(crate) async fn update_document<D: Document>(
+        &self,
+        id: &str,
+        precondition: Precondition,
+        change: impl Fn(Option<D>) -> Result<Option<D>, HubError>,
+    ) -> Result<Option<D>, HubError> {
+        let (unit, key) = (self.context.hub.id(), DocumentKey::of::<D>(id));
+        let version = |meta: &MetaState| meta.document(unit, &key).map(|stored| stored.etag);
+        let prepare = || {
+            let (before, read) = self.document::<D>(id)?.unzip();
+            check_precondition(precondition, read, D::KIND.name())?;
+            let after = change(before)?;
+            let layout = D::version_at(self.context.meta.borrow().level);
+            let bytes = after
+                .as_ref()
+                .map(|after| codec::encode(layout, after).into());
+            let key = key.clone();
+            Ok((
+                MetaCommand::Document {
+                    unit,
+                    key,
+                    bytes,
+                    read,
+                },
+                after,
+            ))
+        };
+        self.compare_and_set(version, || ready(prepare())).await
+    }
+
+    /// Proposes the command that `prepare` makes from this node's meta state. When a concurrent change comes first, it
+    /// waits until this node has another `version`, and tries again on top of that.
+    pub(super) async fn compare_and_set<T, F>(
+        &self,
+        version: impl Fn(&MetaState) -> Option<ETag>,
+        prepare: impl Fn() -> F,
+    ) -> Result<T, HubError>
+    where
+        F: Future<Output = Result<(MetaCommand, T), HubError>>,
+    {
+        let mut meta = self.context.meta.clone();
+        loop {
+            let read = version(&meta.borrow());
+            let (command, result) = prepare().await?;
+            match self.revise(command).await {
+                Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
+                outcome => return outcome.map(|()| result),
+            }
+            let changed = meta.wait_for(|meta| version(meta) != read);
+            if !matches!(tokio::time::timeout(CATCH_UP, changed).await, Ok(Ok(_))) {
+                return Err(HubError::unavailable(
+                    "this node does not hear from the others",
+                ));
+            }
+        }
+    }
+}
+
+/// 412001 unless the precondition allows the version.
+pub(super) fn check_precondition(
+    precondition: Precondition,
+    version: Option<ETag>,
+    what: &str,
+) -> Result<(), HubError> {
+    let failed = || {
+        HubError::new(
+            ErrorCode::PreconditionFailed,
+            format!("{what} has changed since it was read"),
+        )
+    };
+    precondition
+        .allows(version)
+        .then_some(())
+        .ok_or_else(failed)
+}
+
+fn read<D: Document>(stored: &StoredDocument) -> Result<D, HubError> {
+    stored.read().map_err(|error| {
+        let reason = format!(
+            "a stored document ({}) cannot be read: {error}",
+            D::KIND.name()
+        );
+        HubError::new(ErrorCode::ServerError, reason)
+    })
+}

@@ -1,0 +1,138 @@
+//! The operator restores one hub from its backup, or rescues it, while the cluster serves the others.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use actix_web::web::{Bytes, Payload};
+use futures::StreamExt as _;
+use roost_cluster::recovery::HubRescue;
+use roost_model::{HubName, NodeId};
+use serde::Deserialize;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use utoipa::ToSchema;
+
+use super::hubs::select_hub_of_path;
+use crate::admin::{RestoreOptions, RestoredHub};
+use crate::audit::Record;
+use crate::body;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::query::Query;
+use crate::respond::{self, Answer};
+
+/// A backup of which nothing arrives for so long counts as cut off.
+const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Chunks of the body that are read ahead of the disk.
+const READ_AHEAD: usize = 16;
+
+/// What a rescue gives up.
+#[derive(Debug, Deserialize, ToSchema)]
+#[schema(as = HubRescue)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct RescueRequest {
+    /// The nodes whose data is gone for good, exactly as the plan lists them. They are retired.
+    #[schema(required, example = json!([11, 12]))]
+    lost: Option<Vec<u64>>,
+    /// The partitions that go on although no complete replica has survived.
+    accept_loss: Option<Vec<u16>>,
+}
+
+/// Adds a hub to the cluster from the bytes of its backup, which must not be encrypted. Roost's own.
+///
+/// Refused with 400 if the backup is damaged or holds what no request could store, and with 409 if another hub has one
+/// of its names. The cluster is unchanged then.
+#[utoipa::path(post, path = "/admin/restore", tag = "admin", operation_id = "restoreHub",
+    params(("name" = Option<String>, Query, description = "Another name; the hub then has no aliases"),
+        ("nodes" = Option<String>, Query, description = "The nodes on which it is to live, such as `4,5,6`"),
+        ("homes" = Option<bool>, Query, description = "Confines it to the nodes that the backup names"),
+        ("addresses" = Option<bool>, Query, description = "Gives it the floating IPs that the backup names"),
+        ("pauseRoutes" = Option<bool>, Query, description = "Pauses all its endpoints")),
+    request_body(content_type = "application/octet-stream"),
+    responses(
+        (status = 201, body = RestoredHub), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn restore(mut call: Call) -> Answer {
+    let options = restore_options(&call.query)?;
+    body::refuse_compressed(&call.request)?;
+    let (admin, payload) = (call.admin()?, call.take_payload()?);
+    let (chunks, backup) = mpsc::channel(READ_AHEAD);
+    let mut restoring = admin.restore(backup, options);
+    let restored = tokio::select! {
+        restored = &mut restoring => restored,
+        () = forward(payload, chunks) => restoring.await,
+    }?;
+    Record::set_subject(&call.request, &restored.name);
+    Record::set_hub(&call.request, &restored.name);
+    respond::with_status(StatusCode::CREATED, &restored)
+}
+
+/// Ends with the body, or when it breaks off or stalls; the reader then finds the backup cut off.
+async fn forward(mut payload: Payload, chunks: mpsc::Sender<Bytes>) {
+    while let Ok(Some(Ok(chunk))) = timeout(UPLOAD_IDLE_TIMEOUT, payload.next()).await {
+        if chunks.send(chunk).await.is_err() {
+            return;
+        }
+    }
+}
+
+fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
+    let name = query.get("name")?.map(HubName::parse).transpose();
+    let nodes = query
+        .get("nodes")?
+        .into_iter()
+        .flat_map(|ids| ids.split(','));
+    let nodes: Result<BTreeSet<_>, _> = nodes.map(|id| id.trim().parse().map(NodeId)).collect();
+    Ok(RestoreOptions {
+        name: name.map_err(|error| ApiError::invalid(format!("name: {error}")))?,
+        nodes: nodes
+            .map_err(|_| ApiError::invalid("nodes must be a list of node ids, such as 4,5,6"))?,
+        homes: query.flag("homes")?,
+        addresses: query.flag("addresses")?,
+        pause_routes: query.flag("pauseRoutes")?,
+    })
+}
+
+/// Tells what a rescue of the hub would do, and changes nothing. Roost's own.
+///
+/// `lost` lists the nodes that it would retire, `partitions` those without a quorum (`id`, `node`, `lastEntry`,
+/// `isComplete`), and `otherHubs` the hubs that need a rescue, too. Refused with 409 if the hub has its quorum.
+#[utoipa::path(get, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "planHubRescue",
+    params(("name" = String, Path, description = "Name or alias of the hub")),
+    responses(
+        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
+    let unit = select_hub_of_path(&mut call)?;
+    let plan = call.on_cluster(|cluster| async move { HubRescue::plan(&cluster, unit).await });
+    respond::document(&plan.await??)
+}
+
+/// Retires the lost nodes, and lets each partition without a quorum go on from its best replica. Roost's own.
+///
+/// Writes that only the lost nodes had are given up. Refused with 409 unless the body names what the plan lists.
+#[utoipa::path(post, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "rescueHub",
+    params(("name" = String, Path, description = "Name or alias of the hub")),
+    request_body = RescueRequest,
+    responses(
+        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn rescue(mut call: Call) -> Answer {
+    let unit = select_hub_of_path(&mut call)?;
+    let request: RescueRequest = call.json().await?;
+    let missing =
+        || ApiError::missing("a rescue needs `lost`, the list of the nodes that are gone for good");
+    let lost = BTreeSet::from_iter(request.lost.ok_or_else(missing)?);
+    let accepted = BTreeSet::from_iter(request.accept_loss.unwrap_or_default());
+    Record::set_details(
+        &call.request,
+        &format!("lost={lost:?}; acceptLoss={accepted:?}"),
+    );
+    let done =
+        call.on_cluster(
+            |cluster| async move { HubRescue::run(&cluster, unit, &lost, &accepted).await },
+        );
+    respond::document(&done.await??)
+}

@@ -1,0 +1,81 @@
+//! The operator's say over a hub's share of the cluster: the names that it holds, and the ceilings of its settings.
+
+use roost_model::{HubName, Precondition};
+use serde_json::{Map, Value, json};
+
+use super::hubs::select_hub_of_path;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::respond::{self, Answer};
+
+/// Reads the highest retention and limits that the hub's owner may set, by the names of the settings. Roost's own.
+#[utoipa::path(get, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "getHubCeilings",
+    params(("name" = String, Path, description = "Name or alias of the hub")),
+    responses(
+        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get_ceilings(mut call: Call) -> Answer {
+    select_hub_of_path(&mut call)?;
+    respond::document(&call.hub().ceilings()?.to_json())
+}
+
+/// Sets ceilings, and lowers the hub's settings that are above them; `null` removes one. Roost's own.
+#[utoipa::path(patch, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "setHubCeilings",
+    params(("name" = String, Path, description = "Name or alias of the hub")),
+    request_body(content = Object, example = json!({"retention.partition_size": "20 GiB", "limits.max_identities": 10000})),
+    responses(
+        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn set_ceilings(mut call: Call) -> Answer {
+    select_hub_of_path(&mut call)?;
+    let changes: Map<String, Value> = call.json().await?;
+    let details = changes
+        .iter()
+        .map(|(setting, value)| format!("{setting}={value}"));
+    Record::set_details(&call.request, &Vec::from_iter(details).join("; "));
+    respond::document(&call.hub().set_ceilings(&changes).await?.to_json())
+}
+
+/// Takes an alias from a hub, so that another one can have the name. Roost's own.
+///
+/// A hub's name can be taken, too, if it has an alias: the first one becomes its name.
+#[utoipa::path(delete, path = "/admin/hubs/{name}/aliases/{alias}", tag = "admin", operation_id = "removeHubAlias",
+    params(("name" = String, Path, description = "Name or alias of the hub"),
+        ("alias" = String, Path, description = "The alias that it is to lose")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn remove_alias(mut call: Call) -> Answer {
+    select_hub_of_path(&mut call)?;
+    let alias = HubName::parse(call.params.get("alias"))
+        .map_err(|error| ApiError::invalid(error.to_string()))?;
+    let (hub, mut version) = call.hub().configuration()?;
+    if hub.hosts().all(|host| *host != alias) {
+        return Err(ApiError::new(
+            Code::NOT_FOUND,
+            format!("{} has no alias {alias}", hub.name),
+        ));
+    }
+    let others = Vec::from_iter(hub.hosts().filter(|host| **host != alias));
+    let Some((name, aliases)) = others.split_first() else {
+        let text = format!("{alias} is the only name of its hub; deleting the hub frees it");
+        return Err(ApiError::new(Code::CONFLICT, text));
+    };
+    let change = |member: &str, value: Value| Map::from_iter([(member.to_owned(), value)]);
+    if **name != hub.name {
+        // A renamed hub keeps its old name as an alias, which the next change removes.
+        let renamed = change("name", json!(name));
+        (_, version) = call
+            .hub()
+            .configure(&renamed, Precondition::Matches(version))
+            .await?;
+    }
+    let aliases = change("aliases", json!(aliases));
+    call.hub()
+        .configure(&aliases, Precondition::Matches(version))
+        .await?;
+    respond::nothing()
+}

@@ -1,0 +1,208 @@
+//! One hub of a running cluster loses its quorum, or is deleted, and comes back while the other serves.
+
+use anyhow::{Context, bail};
+use roost_chaos::harness::{Operator, ServiceClient, until};
+use serde_json::{Value, json};
+
+use crate::hub::{Hub, PARTITIONS, PATIENCE, SECOND_HUB, device};
+
+const FIRST_HUB: &str = "fleet.example.com";
+
+async fn refuses(operator: &Operator, line: &str, cause: &str) -> anyhow::Result<()> {
+    match run(operator, line).await {
+        Err(told) if told.to_string().contains(cause) => Ok(()),
+        told => bail!("`{line}` does not fail with `{cause}`: {told:?}"),
+    }
+}
+
+async fn run(operator: &Operator, line: &str) -> anyhow::Result<String> {
+    operator.run(&Vec::from_iter(line.split(' '))).await
+}
+
+async fn hubs(operator: &Operator) -> anyhow::Result<Value> {
+    Ok(serde_json::from_str(
+        &run(operator, "hub list --json").await?,
+    )?)
+}
+
+async fn bodies(owner: &ServiceClient, partitions: u16) -> anyhow::Result<Vec<String>> {
+    let mut bodies = Vec::new();
+    for partition in 0..partitions {
+        for event in owner
+            .events(partition, 0)
+            .await?
+            .iter()
+            .filter(|event| event.is_telemetry())
+        {
+            bodies.push(String::from_utf8(event.body()?)?);
+        }
+    }
+    Ok(bodies)
+}
+
+/// The first hub on nodes 1 to 3, the second on nodes 3 to 5. Gives the connection string of the second one's owner.
+async fn two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
+    let confined = run(
+        &hub.fleet.operator(1),
+        &format!("hub move {FIRST_HUB} --to 1,2,3"),
+    )
+    .await?;
+    assert!(confined.contains("confined"), "{confined}");
+    hub.cluster_key = Some(
+        run(&hub.fleet.operator(1), "cluster key")
+            .await?
+            .trim()
+            .to_owned(),
+    );
+    let operator = hub.cluster_operator(1);
+    for id in [4, 5] {
+        hub.fleet.start(id, [1])?;
+        until("the join", PATIENCE, || {
+            operator.join(id, hub.fleet.peer_address(id))
+        })
+        .await?;
+    }
+    let create = format!("hub create {SECOND_HUB} --partitions 2 --nodes 3,4,5 --json");
+    hub.until_ready(4).await?;
+    hub.until_ready(5).await?;
+    let created: Value = serde_json::from_str(&run(&operator, &create).await?)?;
+    hub.until_whole(1..=5).await?;
+    assert_eq!(hubs(&operator).await?[0]["nodes"], json!([1, 2, 3]));
+    let owner = created["connectionStrings"]["iothubowner"].as_str();
+    Ok(owner.context("no connection string")?.to_owned())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Result<()> {
+    let mut hub = Hub::new("one-hub", 3).await?;
+    let key = two_hubs(&mut hub).await?;
+    let (operator, second) = (hub.cluster_operator(1), hub.fleet.service_as(1, &key)?);
+    let owner = hub.fleet.operator(1).with_connection_string(&key);
+    let pump = [second.create_device(&"pump".parse()?).await?];
+    let rescue = format!("hub rescue {SECOND_HUB}");
+
+    // With node 4 gone, everything that is acknowledged is at node 3.
+    hub.fleet.kill(4)?;
+    until("a write without node 4", PATIENCE, || {
+        hub.send_from(&pump, 1, b"before")
+    })
+    .await?;
+    refuses(
+        &operator,
+        &format!("{rescue} --lost 4 --yes"),
+        "nothing to rescue",
+    )
+    .await?;
+    hub.fleet.kill(5)?;
+    let connected = until("the first hub", PATIENCE, || hub.send(2, b"meanwhile")).await?;
+    until("advice", PATIENCE, || {
+        refuses(&operator, "cluster status", &rescue)
+    })
+    .await?;
+    refuses(&operator, "cluster remove --id 5", &rescue).await?;
+    refuses(
+        &operator,
+        &format!("hub move {SECOND_HUB} --to 1,2,3"),
+        "have no leader",
+    )
+    .await?;
+    refuses(&operator, &format!("{rescue} --lost 5 --yes"), "nodes 4, 5").await?;
+    refuses(&operator, &format!("{rescue} --lost 4,5"), "not confirmed").await?;
+    assert!(run(&operator, &rescue).await?.contains("--lost 4,5"));
+    run(&operator, &format!("{rescue} --lost 4,5 --yes")).await?;
+    hub.until_whole(1..=3).await?;
+    hub.send_from(&pump, 2, b"rescued").await?;
+    let mut events = bodies(&second, 2).await?;
+    events.dedup();
+    assert_eq!(events, ["before", "rescued"]);
+    for (client, device) in connected.iter().zip(&hub.devices) {
+        let qos = roost_mqtt::client::QoS::AtLeastOnce;
+        client
+            .publish(&device.topic(&[]), b"still connected", qos)
+            .await?
+            .await?;
+    }
+
+    let file = hub.file("second.backup");
+    let restore = format!("restore {file} --cluster");
+    run(&operator, &format!("hub move {SECOND_HUB} --to 1,2,3")).await?;
+    run(
+        &operator,
+        &format!("hub ceiling {SECOND_HUB} limits.max_identities=5"),
+    )
+    .await?;
+    run(
+        &owner,
+        "endpoint create http hook --url http://127.0.26.99:9/in",
+    )
+    .await?;
+    owner.run(&["backup", &file]).await?;
+    let before = hubs(&operator).await?;
+    refuses(
+        &operator,
+        &restore,
+        &format!("has the name or alias {SECOND_HUB}"),
+    )
+    .await?;
+    assert_eq!(hubs(&operator).await?, before);
+    run(&operator, &format!("hub delete {SECOND_HUB} --yes")).await?;
+    let told = run(&operator, &format!("{restore} --homes --pause-routes")).await?;
+    assert!(
+        told.contains("hook to ") && told.contains("127.0.26.99") && told.contains("(paused)"),
+        "{told}"
+    );
+    hub.until_whole(1..=3).await?;
+    hub.send_from(&pump, 3, b"restored").await?;
+    let mut events = bodies(&second, 2).await?;
+    events.dedup();
+    assert_eq!(events, ["before", "rescued", "restored"]);
+    assert_eq!(hubs(&operator).await?[1]["home"], json!([1, 2, 3]));
+    refuses(
+        &owner,
+        "hub set limits.max_identities=6",
+        "must not exceed 5",
+    )
+    .await?;
+    restores_a_copy_of_the_first_hub(&hub).await
+}
+
+async fn restores_a_copy_of_the_first_hub(hub: &Hub) -> anyhow::Result<()> {
+    let (operator, first, file) = (
+        hub.cluster_operator(2),
+        hub.fleet.operator(1),
+        hub.file("first.backup"),
+    );
+    first.run(&["backup", &file]).await?;
+    let (whole, cut) = (std::fs::read(&file)?, hub.file("cut.backup"));
+    std::fs::write(&cut, &whole[..whole.len() - 100])?;
+    refuses(
+        &operator,
+        &format!("restore {cut} --cluster --name copy.test"),
+        "cut off",
+    )
+    .await?;
+    run(
+        &operator,
+        &format!("restore {file} --cluster --name copy.test"),
+    )
+    .await?;
+    hub.until_whole(1..=3).await?;
+    let config = hub.file("node-1.toml");
+    let key = hub
+        .roost(&[
+            "policy",
+            "recover",
+            "--config",
+            &config,
+            "--hub",
+            "copy.test",
+        ])
+        .await?;
+    let (original, copy) = (hub.fleet.service(1)?, hub.fleet.service_as(3, key.trim())?);
+    assert_eq!(
+        bodies(&copy, PARTITIONS).await?,
+        bodies(&original, PARTITIONS).await?
+    );
+    assert_eq!(device(&copy, 7).await?, device(&original, 7).await?);
+    Ok(())
+}

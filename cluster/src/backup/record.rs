@@ -1,0 +1,311 @@
+//! A hub's share of the meta group in a backup: its bytes, and the checks of a restore.
+//!
+//! A record is one piece of the backup. One that is too long for a frame is cut into fragments, each
+//! `[0][FIRST, MIDDLE or LAST][bytes]`; no record begins with the version 0.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bincode::Decode;
+use bincode::de::Decoder;
+use bincode::error::DecodeError;
+use bytes::Bytes;
+use roost_model::codec::{self, CodecError, Version};
+use roost_model::limits::{
+    MAX_AUTHORITIES, MAX_CONSUMER_GROUP_CHARS, MAX_PARTITIONS, MAX_REPLICATION,
+};
+use roost_model::routing::HubRouting;
+use roost_model::{CertificateAuthority, Level, NodeId, Permissions, Timestamp};
+
+use crate::meta::{self, Documents, HubCertificate, NewUnit};
+
+/// The longest piece. It leaves room for the heads of a frame between nodes.
+const PIECE_BYTES: usize = 15 << 20;
+/// The longest record that is put together from fragments.
+const MAX_RECORD_BYTES: usize = 512 << 20;
+const FIRST: u8 = 0;
+const MIDDLE: u8 = 1;
+const LAST: u8 = 2;
+
+/// A hub's record in the meta group, without its placement.
+#[derive(Debug, Clone, PartialEq)]
+pub struct HubRecord {
+    /// The identity of the cluster that it was read from.
+    pub cluster: u128,
+    /// When, by that cluster's time.
+    pub at: Timestamp,
+    /// Partitions, copies, settings, policies, authorities and consumer groups.
+    pub unit: NewUnit,
+    /// The hub's own certificate with its key.
+    pub certificate: Option<HubCertificate>,
+    /// Its routes and endpoints, with their secrets.
+    pub routing: Option<Arc<HubRouting>>,
+    /// Its documents.
+    pub documents: Arc<Documents>,
+    /// The nodes to which it is confined; empty if it may use all.
+    pub home: BTreeSet<NodeId>,
+    /// Its floating IPs.
+    pub addresses: BTreeSet<IpAddr>,
+}
+
+/// Puts the pieces of records together.
+#[derive(Debug, Default)]
+pub struct HubRecordReader {
+    fragments: Vec<u8>,
+}
+
+/// A record holds something that no request could have stored.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("its hub has an invalid {part}: {reason}")]
+pub struct InvalidHubRecord {
+    part: String,
+    reason: String,
+}
+
+// === impl HubRecord ===
+
+impl HubRecord {
+    /// Its bytes, in the oldest version of the meta state that can hold it.
+    pub fn to_bytes(&self) -> Bytes {
+        let fields = (self.cluster, self.at, &self.unit);
+        let later = (&self.documents, &self.home, &self.addresses);
+        let has_later = self.documents.iter().next().is_some()
+            || !self.home.is_empty()
+            || !self.addresses.is_empty();
+        match (&self.certificate, &self.routing) {
+            both if has_later => {
+                codec::encode(meta::version_of(Level::DOCUMENTS), &(fields, both, later))
+            }
+            (None, None) => codec::encode(meta::version_of(Level(2)), &fields),
+            (own, None) => codec::encode(meta::version_of(Level::HUBS), &(fields, own)),
+            both => codec::encode(meta::version_of(Level::ROUTES), &(fields, both)),
+        }
+        .into()
+    }
+
+    /// # Errors
+    /// The bytes are damaged, or of a later release.
+    pub fn from_bytes(bytes: &[u8]) -> Result<HubRecord, CodecError> {
+        codec::decode_versioned(meta::VERSION, bytes)
+    }
+
+    pub(super) fn to_pieces(&self) -> Vec<Bytes> {
+        let bytes = self.to_bytes();
+        let last = match bytes.len().div_ceil(PIECE_BYTES) {
+            ..=1 => return vec![bytes],
+            count => count - 1,
+        };
+        let fragments = bytes
+            .chunks(PIECE_BYTES)
+            .enumerate()
+            .map(|(place, fragment)| {
+                let tag = match place {
+                    0 => FIRST,
+                    _ if place == last => LAST,
+                    _ => MIDDLE,
+                };
+                [&[0, tag], fragment].concat().into()
+            });
+        fragments.collect()
+    }
+
+    /// Applies the checks of the requests that store these things. A hub's owner may hand in any file as a backup.
+    ///
+    /// # Errors
+    /// The first part that fails them.
+    pub fn validate(&self) -> Result<(), InvalidHubRecord> {
+        let NewUnit {
+            partitions,
+            replication,
+            settings,
+        } = &self.unit;
+        let is_shaped = (1..=MAX_PARTITIONS).contains(partitions)
+            && (1..=MAX_REPLICATION).contains(replication);
+        require(
+            is_shaped,
+            "shape",
+            "the number of partitions or replicas is out of range",
+        )?;
+        require(
+            settings.revision < u64::MAX / 2,
+            "revision",
+            "it is out of range",
+        )?;
+        settings
+            .configuration
+            .validate()
+            .map_err(invalid("setting"))?;
+        for (name, policy) in &settings.policies {
+            policy.validate().map_err(invalid("policy"))?;
+            require(
+                *name == policy.name,
+                "policy",
+                "it is listed under another name",
+            )?;
+        }
+        let has_owner = settings
+            .policies
+            .values()
+            .any(|policy| policy.permissions.contains(Permissions::ALL));
+        require(has_owner, "list of policies", "none has all permissions")?;
+        require(
+            settings.authorities.len() <= MAX_AUTHORITIES,
+            "list of certificate authorities",
+            "it is too long",
+        )?;
+        for (name, authority) in &settings.authorities {
+            // It may have expired since it was registered.
+            let read = CertificateAuthority::new(
+                name,
+                authority.certificate.clone(),
+                authority.facts.not_after,
+            );
+            read.map_err(invalid("certificate authority"))?;
+        }
+        for name in &settings.consumer_groups {
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+            let is_name = (1..=MAX_CONSUMER_GROUP_CHARS).contains(&name.len())
+                && name.bytes().all(is_allowed);
+            require(
+                is_name,
+                "consumer group",
+                "its name is too long or has other characters than A-Z, a-z, 0-9, `.-_`",
+            )?;
+        }
+        if let Some(routing) = &self.routing {
+            let revised = routing.revise(routing.document.clone(), Timestamp(u64::MAX));
+            revised.map_err(invalid("routing"))?;
+        }
+        for (key, document) in self.documents.iter() {
+            key.kind
+                .validate(document)
+                .map_err(invalid(key.kind.name()))?;
+        }
+        Ok(())
+    }
+}
+
+fn invalid<E: ToString>(part: &str) -> impl FnOnce(E) -> InvalidHubRecord {
+    move |reason| InvalidHubRecord {
+        part: part.to_owned(),
+        reason: reason.to_string(),
+    }
+}
+
+fn require(holds: bool, part: &str, reason: &str) -> Result<(), InvalidHubRecord> {
+    holds.then_some(()).ok_or_else(|| invalid(part)(reason))
+}
+
+impl Decode<Version> for HubRecord {
+    fn decode<D: Decoder<Context = Version>>(decoder: &mut D) -> Result<HubRecord, DecodeError> {
+        Ok(HubRecord {
+            cluster: Decode::decode(decoder)?,
+            at: Decode::decode(decoder)?,
+            unit: Decode::decode(decoder)?,
+            certificate: meta::decode_since(Level::HUBS, decoder)?,
+            routing: meta::decode_since(Level::ROUTES, decoder)?,
+            documents: meta::decode_since(Level::DOCUMENTS, decoder)?,
+            home: meta::decode_since(Level::DOCUMENTS, decoder)?,
+            addresses: meta::decode_since(Level::DOCUMENTS, decoder)?,
+        })
+    }
+}
+
+// === impl HubRecordReader ===
+
+impl HubRecordReader {
+    /// Takes the next piece, and returns the record once it is whole. A first fragment discards the earlier ones, as
+    /// after a broken connection.
+    ///
+    /// # Errors
+    /// The bytes are damaged, or of a later release.
+    pub fn push(&mut self, piece: &[u8]) -> Result<Option<HubRecord>, CodecError> {
+        let [0, tag, fragment @ ..] = piece else {
+            return HubRecord::from_bytes(piece).map(Some);
+        };
+        if *tag == FIRST {
+            self.fragments.clear();
+        }
+        if self.fragments.len() + fragment.len() > MAX_RECORD_BYTES {
+            return Err(CodecError::Malformed(
+                "the hub's record has no end".to_owned(),
+            ));
+        }
+        self.fragments.extend_from_slice(fragment);
+        let whole = (*tag == LAST).then(|| std::mem::take(&mut self.fragments));
+        whole.map(|bytes| HubRecord::from_bytes(&bytes)).transpose()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meta::samples::{new_unit, nodes};
+
+    fn record() -> HubRecord {
+        let mut unit = *new_unit("b", 1);
+        let policies = std::mem::take(&mut unit.settings.policies).into_values();
+        unit.settings.policies = policies
+            .map(|policy| (policy.name.clone(), policy))
+            .collect();
+        HubRecord {
+            cluster: 7,
+            at: Timestamp(1),
+            unit,
+            certificate: None,
+            routing: None,
+            documents: Arc::default(),
+            home: BTreeSet::new(),
+            addresses: BTreeSet::new(),
+        }
+    }
+
+    #[test]
+    fn a_record_of_any_length_travels_in_pieces_that_fit_a_frame() {
+        let mut large = record();
+        large
+            .unit
+            .settings
+            .consumer_groups
+            .insert("g".repeat(2 * PIECE_BYTES));
+        large.home = nodes(&[4, 5, 6]);
+        let (pieces, mut reader) = (large.to_pieces(), HubRecordReader::default());
+        assert!(
+            pieces
+                .iter()
+                .all(|piece| piece.len() <= crate::rpc::MAX_PAYLOAD)
+        );
+        // The first attempt breaks off.
+        let sent = pieces[..2].iter().chain(&pieces);
+        let read = Vec::from_iter(sent.filter_map(|piece| reader.push(piece).unwrap()));
+        assert!(read == [large]);
+    }
+
+    #[test]
+    fn a_record_without_anything_new_keeps_the_version_of_earlier_releases() {
+        assert_eq!(codec::version(&record().to_pieces()[0]), Some(4));
+    }
+
+    #[test]
+    fn what_no_request_could_store_is_refused_by_name() {
+        assert_eq!(record().validate(), Ok(()));
+        let refusal = |change: fn(&mut NewUnit)| {
+            let mut record = record();
+            change(&mut record.unit);
+            record.validate().unwrap_err().to_string()
+        };
+        assert!(
+            refusal(|unit| unit.settings.configuration.limits.max_message_bytes = 999_999_999_999)
+                .contains("max_message_bytes")
+        );
+        assert!(refusal(|unit| unit.replication = 0).contains("shape"));
+        assert!(
+            refusal(|unit| unit.settings.policies.clear()).contains("none has all permissions")
+        );
+        assert!(
+            refusal(|unit| unit.settings.consumer_groups.extend(["a/b".to_owned()]))
+                .contains("consumer group")
+        );
+    }
+}

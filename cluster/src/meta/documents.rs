@@ -1,0 +1,62 @@
+//! The documents of one hub, and their budget.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+use roost_model::document::{DocumentKey, DocumentKind, StoredDocument};
+use roost_model::limits::{MAX_DOCUMENT_BYTES, MAX_HUB_DOCUMENTS_BYTES};
+
+use super::outcome::MetaRejection;
+
+/// What a document costs besides its id and content, so that empty ones are bounded in number, too.
+const OVERHEAD_BYTES: usize = 128;
+
+/// The documents of one hub.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Documents(pub(super) BTreeMap<DocumentKey, StoredDocument>);
+
+impl Documents {
+    /// One document.
+    pub fn get(&self, key: &DocumentKey) -> Option<&StoredDocument> {
+        self.0.get(key)
+    }
+
+    /// All documents, by kind and id.
+    pub fn iter(&self) -> impl Iterator<Item = (&DocumentKey, &StoredDocument)> {
+        self.0.iter()
+    }
+
+    /// The documents of one kind, by id.
+    pub fn of_kind(&self, kind: DocumentKind) -> impl Iterator<Item = (&str, &StoredDocument)> {
+        let id = String::new();
+        let from = self.0.range(DocumentKey { kind, id }..);
+        from.take_while(move |(key, _)| key.kind == kind)
+            .map(|(key, document)| (key.id.as_str(), document))
+    }
+
+    /// Stores a document, unless it is too large or lets the hub grow past its budget.
+    pub(super) fn put(
+        &mut self,
+        key: DocumentKey,
+        document: StoredDocument,
+    ) -> Result<(), MetaRejection> {
+        let cost = |key: &DocumentKey, one: &StoredDocument| {
+            OVERHEAD_BYTES + key.id.len() + one.bytes.len()
+        };
+        let (old, new) = (
+            self.get(&key).map_or(0, |old| cost(&key, old)),
+            cost(&key, &document),
+        );
+        if new > old {
+            if document.bytes.len() > MAX_DOCUMENT_BYTES {
+                return Err(MetaRejection::DocumentTooLarge(document.bytes.len()));
+            }
+            let all = self.iter().map(|(key, one)| cost(key, one)).sum::<usize>() - old + new;
+            if all > MAX_HUB_DOCUMENTS_BYTES {
+                return Err(MetaRejection::DocumentsTooLarge(all));
+            }
+        }
+        self.0.insert(key, document);
+        Ok(())
+    }
+}

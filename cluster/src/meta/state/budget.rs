@@ -1,0 +1,129 @@
+//! The budget for a hub's settings. Growth past it is refused; a hub that is past it already may stay so, or shrink.
+
+use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
+use roost_model::{Level, UnitId, codec};
+
+use super::MetaState;
+use crate::meta::access::AccessCommand;
+use crate::meta::command::MetaCommand;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::version::version_of;
+
+impl MetaState {
+    /// Applies a command within its hub's budget. Earlier releases know no budget, and all replicas must decide alike,
+    /// so below level 6 the proposer calls [`MetaState::check_growth_before_upgrade`] instead.
+    pub(crate) fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
+        match growing_hub(&command).filter(|_| self.level >= Level::DOCUMENTS) {
+            Some(unit) => self.apply_within_budget(unit, command),
+            None => self.dispatch(command),
+        }
+    }
+
+    /// Refuses growth past the budget, or past what an earlier release can read, in a cluster that may still have one.
+    pub(crate) fn check_growth_before_upgrade(
+        &self,
+        command: &MetaCommand,
+    ) -> Result<(), MetaRejection> {
+        let Some(unit) = growing_hub(command).filter(|_| self.level < Level::DOCUMENTS) else {
+            return Ok(());
+        };
+        let mut after = self.clone();
+        // Other refusals are left to the leader, whose state may be newer.
+        if let Err(refusal @ MetaRejection::SettingsTooLarge(_)) =
+            after.apply_within_budget(unit, command.clone())
+        {
+            return Err(refusal);
+        }
+        let is_readable = || {
+            codec::is_within_fixed_limit::<MetaState>(&codec::encode(
+                version_of(self.level),
+                &after,
+            ))
+        };
+        match after.settings_bytes(unit) <= self.settings_bytes(unit) || is_readable() {
+            true => Ok(()),
+            false => Err(MetaRejection::TooLargeBeforeUpgrade),
+        }
+    }
+
+    fn apply_within_budget(
+        &mut self,
+        unit: UnitId,
+        command: MetaCommand,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        let Some(before) = self.units.get(&unit).map(|hub| hub.settings.clone()) else {
+            return self.dispatch(command);
+        };
+        let outcome = self.dispatch(command)?;
+        let bytes = self.settings_bytes(unit);
+        if bytes > MAX_HUB_SETTINGS_BYTES && bytes > before.budgeted_bytes() {
+            *self.settings(unit)? = before;
+            return Err(MetaRejection::SettingsTooLarge(bytes));
+        }
+        Ok(outcome)
+    }
+
+    fn settings_bytes(&self, unit: UnitId) -> usize {
+        let hub = self.units.get(&unit);
+        hub.map_or(0, |hub| hub.settings.budgeted_bytes())
+    }
+}
+
+/// The hub whose settings a command may enlarge without a bound of its own.
+fn growing_hub(command: &MetaCommand) -> Option<UnitId> {
+    match command {
+        MetaCommand::CreateConsumerGroup { unit, .. }
+        | MetaCommand::Access {
+            unit,
+            change:
+                AccessCommand::PutPolicy { .. }
+                | AccessCommand::PutAuthority { .. }
+                | AccessCommand::PutRevocationList { .. },
+        } => Some(*unit),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meta::samples::with_hubs;
+
+    /// Adds a megabyte to a hub's settings.
+    fn grow(unit: u16, name: char) -> MetaCommand {
+        MetaCommand::CreateConsumerGroup {
+            unit: UnitId(unit),
+            name: name.to_string().repeat(1_000_000),
+            limit: u32::MAX,
+        }
+    }
+
+    #[test]
+    fn a_hub_grows_to_its_budget_and_takes_nothing_from_another() {
+        let mut state = with_hubs(&[1, 1, 1]);
+        for unit in 0..3 {
+            assert!(('a'..='h').all(|name| state.try_apply(grow(unit, name)).is_ok()));
+            let before = state.clone();
+            let refused = state.try_apply(grow(unit, 'i'));
+            assert!(matches!(refused, Err(MetaRejection::SettingsTooLarge(_))));
+            assert!(state == before);
+        }
+    }
+
+    #[test]
+    fn before_the_upgrade_is_finished_only_the_proposer_refuses() {
+        let mut state = with_hubs(&[1, 1]);
+        state.level = Level::ROUTES;
+        assert!(('a'..='p').all(|name| state.try_apply(grow(0, name)).is_ok()));
+        let refused = state.check_growth_before_upgrade(&grow(0, 'q'));
+        assert!(matches!(refused, Err(MetaRejection::SettingsTooLarge(_))));
+        let refused = state.check_growth_before_upgrade(&grow(1, 'a'));
+        assert_eq!(refused, Err(MetaRejection::TooLargeBeforeUpgrade));
+
+        state.level = Level::DOCUMENTS;
+        assert!(state.try_apply(grow(1, 'a')).is_ok());
+        let (unit, name) = (UnitId(0), "a".repeat(1_000_000));
+        let shrink = MetaCommand::DeleteConsumerGroup { unit, name };
+        assert!(state.try_apply(shrink).is_ok());
+    }
+}

@@ -1,0 +1,136 @@
+//! The rules for the documents of hubs.
+
+use std::sync::Arc;
+
+use roost_model::document::{Ceilings, DocumentKey, StoredDocument};
+use roost_model::{ETag, HubConfiguration, UnitId};
+
+use super::MetaState;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+
+impl MetaState {
+    /// One document of a hub.
+    pub fn document(&self, unit: UnitId, key: &DocumentKey) -> Option<&StoredDocument> {
+        self.documents.get(&unit)?.get(key)
+    }
+
+    /// Gives the hub's revision that has the change. A command that comes twice finds it made.
+    pub(super) fn change_document(
+        &mut self,
+        unit: UnitId,
+        key: DocumentKey,
+        bytes: Option<Arc<[u8]>>,
+        read: Option<ETag>,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        let revision = self.settings(unit)?.revision;
+        let stored = self.document(unit, &key);
+        if stored.map(|stored| &stored.bytes) == bytes.as_ref() {
+            return Ok(MetaOutcome::Revised(revision));
+        }
+        if stored.map(|stored| stored.etag) != read {
+            return Err(MetaRejection::PreconditionFailed);
+        }
+        let etag = ETag(revision + 1);
+        self.set_document(unit, key, bytes.map(|bytes| StoredDocument { etag, bytes }))?;
+        self.settings(unit)?.revision = revision + 1;
+        Ok(MetaOutcome::Revised(revision + 1))
+    }
+
+    /// Stores a document within the hub's budget, or deletes it. A hub without documents has no entry.
+    pub(super) fn set_document(
+        &mut self,
+        unit: UnitId,
+        key: DocumentKey,
+        document: Option<StoredDocument>,
+    ) -> Result<(), MetaRejection> {
+        let documents = Arc::make_mut(self.documents.entry(unit).or_default());
+        let result = match document {
+            Some(document) => documents.put(key, document),
+            None => {
+                documents.0.remove(&key);
+                Ok(())
+            }
+        };
+        if documents.0.is_empty() {
+            self.documents.remove(&unit);
+        }
+        result
+    }
+
+    /// Refuses a configuration that raises a setting above its ceiling.
+    pub(super) fn check_ceilings(
+        &self,
+        unit: UnitId,
+        after: &HubConfiguration,
+    ) -> Result<(), MetaRejection> {
+        let stored = self.document(unit, &DocumentKey::of::<Ceilings>(""));
+        let ceilings = stored.and_then(|stored| stored.read::<Ceilings>().ok());
+        let exceeded = ceilings
+            .zip(self.units.get(&unit))
+            .and_then(|(ceilings, hub)| ceilings.exceeded_by(&hub.settings.configuration, after));
+        match exceeded {
+            Some((setting, ceiling)) => Err(MetaRejection::AboveCeiling { setting, ceiling }),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::Level;
+    use roost_model::document::DocumentKind;
+    use roost_model::limits::{MAX_DOCUMENT_BYTES, MAX_HUB_DOCUMENTS_BYTES};
+
+    use super::*;
+    use crate::meta::MetaCommand;
+    use crate::meta::samples::{put_document, with_hubs};
+
+    #[test]
+    fn a_document_replaces_only_the_version_that_it_was_made_from_and_goes_with_its_hub() {
+        let (mut state, unit) = (with_hubs(&[1, 1]), UnitId(1));
+        let mut put = |id, bytes, read: Option<u64>| {
+            state.try_apply(put_document(unit, id, bytes, read.map(ETag)))
+        };
+        assert_eq!(put("a", Some(1), None), Ok(MetaOutcome::Revised(1)));
+        assert_eq!(put("a", Some(1), None), Ok(MetaOutcome::Revised(1)));
+        assert_eq!(
+            put("a", Some(2), None),
+            Err(MetaRejection::PreconditionFailed)
+        );
+        assert_eq!(put("b", Some(1), None), Ok(MetaOutcome::Revised(2)));
+        assert_eq!(
+            put("a", None, Some(2)),
+            Err(MetaRejection::PreconditionFailed)
+        );
+        assert_eq!(put("a", None, Some(1)), Ok(MetaOutcome::Revised(3)));
+        let ids = state.documents[&unit].of_kind(DocumentKind::Ceilings);
+        assert_eq!(Vec::from_iter(ids.map(|(id, _)| id)), ["b"]);
+        assert!(!put_document(unit, "a", None, None).is_allowed_at(Level::ROUTES));
+
+        state.try_apply(MetaCommand::DeleteUnit(unit)).unwrap();
+        assert!(state.documents.is_empty());
+    }
+
+    #[test]
+    fn each_hub_has_a_budget_of_its_own() {
+        let mut state = with_hubs(&[1, 1]);
+        let mut put = |unit, id: usize, bytes| {
+            state.try_apply(put_document(
+                UnitId(unit),
+                &id.to_string(),
+                Some(bytes),
+                None,
+            ))
+        };
+        let too_large = MAX_DOCUMENT_BYTES + 1;
+        assert_eq!(
+            put(0, 0, too_large),
+            Err(MetaRejection::DocumentTooLarge(too_large))
+        );
+        let fit = MAX_HUB_DOCUMENTS_BYTES / MAX_DOCUMENT_BYTES - 1;
+        assert!((0..fit).all(|id| put(0, id, MAX_DOCUMENT_BYTES).is_ok()));
+        let refused = put(0, fit, MAX_DOCUMENT_BYTES);
+        assert!(matches!(refused, Err(MetaRejection::DocumentsTooLarge(_))));
+        assert!(put(1, 0, MAX_DOCUMENT_BYTES).is_ok());
+    }
+}

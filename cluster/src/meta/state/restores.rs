@@ -1,0 +1,181 @@
+//! The rules for restoring a hub into the running cluster: reserve a number, stage the documents, commit.
+//!
+//! A number that is neither reserved nor a hub's counts as deleted, so every node erases what it holds under it.
+
+use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
+use roost_model::{NodeId, UnitId};
+
+use super::{MetaState, UnitRecord};
+use crate::meta::command::{RestoreCommand, RestoredUnit};
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::records::Reservation;
+
+impl MetaState {
+    /// The number that a restore has reserved.
+    pub(crate) fn reserved_for(&self, restore: Reservation) -> Option<UnitId> {
+        let mut all = self.restores.iter();
+        all.find_map(|(unit, other)| (*other == restore).then_some(*unit))
+    }
+
+    /// Refuses a restored hub that the cluster cannot take.
+    pub(crate) fn check_restored(&self, hub: &RestoredUnit) -> Result<(), MetaRejection> {
+        self.check_new_unit(&hub.unit, &hub.home)?;
+        let mut placed = hub.placement.iter().flatten();
+        if let Some(gone) = placed.find(|node| !self.nodes.contains_key(node)) {
+            return Err(MetaRejection::UnknownNode(*gone));
+        }
+        match hub.unit.settings.budgeted_bytes() {
+            ..=MAX_HUB_SETTINGS_BYTES => Ok(()),
+            bytes => Err(MetaRejection::SettingsTooLarge(bytes)),
+        }
+    }
+
+    pub(super) fn change_restore(
+        &mut self,
+        step: RestoreCommand,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        match step {
+            RestoreCommand::Reserve(restore) => self.reserve(restore)?,
+            RestoreCommand::Stage(unit, key, document) => {
+                self.require_reserved(unit)?;
+                self.set_document(unit, key, Some(document))?;
+                return Ok(MetaOutcome::Done);
+            }
+            // The command comes a second time.
+            RestoreCommand::Commit(unit, _) if self.units.contains_key(&unit) => {}
+            RestoreCommand::Commit(unit, hub) => self.commit_restore(unit, *hub)?,
+            RestoreCommand::Release(unit) => self.release(unit),
+        }
+        Ok(self.next_revision())
+    }
+
+    /// Gives up the restores of a node that has started again, or left.
+    pub(super) fn abandon_restores(&mut self, node: NodeId) {
+        let own = self.restores.iter().filter(|(_, one)| one.node == node);
+        for unit in Vec::from_iter(own.map(|(unit, _)| *unit)) {
+            self.release(unit);
+            self.revision += 1;
+        }
+    }
+
+    fn reserve(&mut self, restore: Reservation) -> Result<(), MetaRejection> {
+        let running = self.nodes.get(&restore.node);
+        if running.is_none_or(|node| node.start.incarnation != restore.incarnation) {
+            return Err(MetaRejection::RestoreAbandoned);
+        }
+        if self.reserved_for(restore).is_none() {
+            self.last_unit = self.next_unit()?;
+            self.restores.insert(self.last_unit, restore);
+        }
+        Ok(())
+    }
+
+    fn commit_restore(&mut self, unit: UnitId, hub: RestoredUnit) -> Result<(), MetaRejection> {
+        self.require_reserved(unit)?;
+        self.check_restored(&hub)?;
+        self.restores.remove(&unit);
+        self.set_home(unit, hub.home);
+        self.certificates
+            .extend(hub.certificate.map(|own| (unit, own)));
+        self.routing
+            .extend(hub.routing.map(|routing| (unit, routing)));
+        let record = UnitRecord {
+            replication: hub.unit.replication,
+            placement: hub.placement,
+            // The groups exist: no node may initialize an empty one.
+            initial: Vec::new(),
+            settings: hub.unit.settings,
+        };
+        self.units.insert(unit, record);
+        Ok(())
+    }
+
+    fn release(&mut self, unit: UnitId) {
+        if self.restores.remove(&unit).is_some() {
+            self.documents.remove(&unit);
+        }
+    }
+
+    fn require_reserved(&self, unit: UnitId) -> Result<(), MetaRejection> {
+        let reserved = self.restores.get(&unit);
+        reserved.map(drop).ok_or(MetaRejection::RestoreAbandoned)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::{Incarnation, Timestamp};
+
+    use super::*;
+    use crate::meta::MetaCommand;
+    use crate::meta::samples::{new_unit, with_hubs};
+    use crate::start::Start;
+
+    const RESERVED: UnitId = UnitId(1);
+
+    fn reserved() -> MetaState {
+        let mut state = with_hubs(&[1]);
+        let restore = Reservation {
+            node: NodeId(2),
+            incarnation: Incarnation(0),
+            token: 7,
+        };
+        for _ in 0..2 {
+            state
+                .change_restore(RestoreCommand::Reserve(restore))
+                .unwrap();
+        }
+        assert_eq!(state.reserved_for(restore), Some(RESERVED));
+        assert_eq!(state.last_unit, RESERVED);
+        assert!(!state.is_deleted(RESERVED));
+        state
+    }
+
+    fn commit(name: &str) -> RestoreCommand {
+        let hub = RestoredUnit {
+            unit: *new_unit(name, 1),
+            certificate: None,
+            routing: None,
+            home: Default::default(),
+            placement: vec![[1, 2, 3].map(NodeId).into()],
+        };
+        RestoreCommand::Commit(RESERVED, Box::new(hub))
+    }
+
+    #[test]
+    fn a_reservation_becomes_a_hub_under_a_free_name_and_then_cannot_be_released() {
+        let mut state = reserved();
+        state
+            .try_apply(MetaCommand::CreateUnit(new_unit("later", 1)))
+            .unwrap();
+        let taken = MetaRejection::NameTaken("later".to_owned());
+        assert_eq!(state.change_restore(commit("later")), Err(taken));
+        for step in [commit("b"), commit("b"), RestoreCommand::Release(RESERVED)] {
+            state.change_restore(step).unwrap();
+        }
+        assert_eq!(state.hub_named("b"), Some(RESERVED));
+        assert_eq!(state.last_unit, UnitId(2));
+    }
+
+    #[test]
+    fn a_restart_of_its_node_ends_a_restore_and_has_its_rows_erased() {
+        let mut state = reserved();
+        let start = Start {
+            incarnation: Incarnation(1),
+            ..Start::default()
+        };
+        let (revision, node) = (state.revision, NodeId(2));
+        let (address, at) = (String::new(), Timestamp(1));
+        state
+            .try_apply(MetaCommand::Announce {
+                node,
+                start,
+                address,
+                at,
+            })
+            .unwrap();
+        assert!(state.is_deleted(RESERVED) && state.revision > revision);
+        let late = state.change_restore(commit("b"));
+        assert_eq!(late, Err(MetaRejection::RestoreAbandoned));
+    }
+}

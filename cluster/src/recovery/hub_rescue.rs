@@ -1,0 +1,289 @@
+//! Lets a hub go on whose partitions have lost their quorum for good, while the cluster serves its other hubs.
+//!
+//! ```text
+//!  retire the lost nodes ─► find the best surviving replica ─► its node applies its whole log, and forks it
+//! ```
+//!
+//! The retirement fences the old history: the lost nodes are turned away, and without them the old voters elect nobody.
+//! The fork's voters are its node and the partition's placement. Only that node has the fork, so it is elected and sends
+//! the others snapshots. Partitions that still have a quorum are not touched. Every step can be repeated.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use openraft::storage::RaftLogStorage as _;
+use roost_model::{Level, NodeId, PartitionId, UnitId};
+use roost_partition::Position;
+use serde::{Deserialize, Serialize};
+
+use super::RecoveryError;
+use super::survivor::{Survivor, open_for_replay};
+use crate::hub_admin::HubAdminError::{self, Impossible};
+use crate::ids::{META_GROUP, partition_group};
+use crate::meta::{MetaCommand, MetaRejection};
+use crate::peer_call::{self, PeerCall};
+use crate::quorum_loss::QuorumLoss;
+use crate::raft::encoding::{position, voters_bytes};
+use crate::raft::types::Vote;
+use crate::refusal::{STOPPED, refused};
+use crate::report::Reports;
+use crate::rpc::Refused;
+use crate::shared::{Cluster, Shared};
+use crate::status::list_nodes;
+use crate::{blocking, hosting, message_kinds};
+
+/// A fork's term is this far above its replica's. Nodes that once held a replica remember its last term, and vote for no
+/// log that is behind it.
+const TERM_JUMP: u64 = 1_000_000;
+/// How long a rescue waits for the new leaders before it answers.
+const LEADERS_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// What a rescue of a hub would do, or has done.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct HubRescue {
+    /// The nodes that are down and may hold replicas of these partitions. A rescue retires them.
+    pub lost: BTreeSet<u64>,
+    /// The partitions without a quorum.
+    pub partitions: Vec<RescuedPartition>,
+    /// Other hubs that have lost their quorum with these nodes, and need a rescue of their own afterwards.
+    pub other_hubs: BTreeSet<String>,
+}
+
+/// One partition of a [`HubRescue`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RescuedPartition {
+    /// Its number.
+    pub id: u16,
+    /// The node with the best surviving replica; null if there is none, and the partition begins empty.
+    pub node: Option<u64>,
+    /// The last entry of that replica's log, as `index@term`.
+    pub last_entry: Option<String>,
+    /// Whether a voter has survived. Otherwise anything may be missing, and not only the last writes.
+    pub is_complete: bool,
+}
+
+/// Has a node fork its replica of a partition.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct ForkReplica {
+    unit: UnitId,
+    partition: PartitionId,
+    /// Where its log ended when it was chosen. Another rescue has come first if it has grown since.
+    last: Option<Position>,
+    voters: BTreeSet<u64>,
+}
+
+impl PeerCall for ForkReplica {
+    const KIND: u8 = message_kinds::FORK;
+    const LEVEL: Level = Level::DOCUMENTS;
+    const TIMEOUT: Duration = Duration::from_secs(600);
+    type Answer = ();
+}
+
+impl HubRescue {
+    /// Finds out what a rescue would do. Changes nothing.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when the hub has its quorum or the meta group has none.
+    pub async fn plan(cluster: &Cluster, unit: UnitId) -> Result<HubRescue, HubAdminError> {
+        Ok(survey(cluster, unit).await?.0)
+    }
+
+    /// Rescues a hub. The operator names exactly what is given up: the `lost` nodes, and in `accepted` the partitions
+    /// of which no voter has survived.
+    ///
+    /// # Errors
+    /// As [`HubRescue::plan`], and when these are not those of the plan; nothing has changed then. After any other
+    /// error the rescue can be run again.
+    pub async fn run(
+        cluster: &Cluster,
+        unit: UnitId,
+        lost: &BTreeSet<u64>,
+        accepted: &BTreeSet<u16>,
+    ) -> Result<HubRescue, HubAdminError> {
+        let shared = cluster.shared();
+        HubRescue::plan(cluster, unit)
+            .await?
+            .check(lost, accepted)?;
+        for node in lost.iter().copied().map(NodeId) {
+            let meta = shared.meta_state();
+            if meta.nodes.contains_key(&node) {
+                let after = meta.retired.len() as u32;
+                cluster
+                    .change_hubs(MetaCommand::Remove { node, after })
+                    .await?;
+                shared.await_meta(|meta| meta.retired.contains(&node)).await;
+            }
+        }
+        // The logs stand still from now on.
+        let (mut rescue, reports) = survey(cluster, unit).await?;
+        rescue.lost.extend(lost);
+        rescue.check(lost, accepted)?;
+        for partition in &rescue.partitions {
+            order_fork(shared, unit, PartitionId(partition.id), &reports).await?;
+        }
+        shared.await_leaders(unit, LEADERS_TIMEOUT).await;
+        Ok(rescue)
+    }
+
+    fn check(&self, lost: &BTreeSet<u64>, accepted: &BTreeSet<u16>) -> Result<(), HubAdminError> {
+        if *lost != self.lost {
+            return Err(Impossible(format!(
+                "the lost nodes must be exactly those that are down and held the hub's partitions: {}. Start a node \
+                 whose data has survived before the rescue",
+                list_nodes(self.lost.iter().copied().map(NodeId))
+            )));
+        }
+        let incomplete = self.partitions.iter().filter(|one| !one.is_complete);
+        let incomplete = Vec::from_iter(incomplete.map(|one| one.id));
+        if incomplete.iter().all(|id| accepted.contains(id)) {
+            return Ok(());
+        }
+        let ids = Vec::from_iter(incomplete.iter().map(u16::to_string)).join(",");
+        Err(Impossible(format!(
+            "no complete replica of some partitions has survived, with their devices and events: restore a backup, or \
+             give them up with --accept-loss {ids}"
+        )))
+    }
+}
+
+async fn survey(cluster: &Cluster, unit: UnitId) -> Result<(HubRescue, Reports), HubAdminError> {
+    let shared = cluster.shared();
+    cluster.require_level(Level::DOCUMENTS).await?;
+    let nodes = shared.meta_state().nodes.keys().copied().collect();
+    let (leaders, reports) = tokio::join!(shared.ask_leaders(&nodes), shared.ask_reports());
+    let led = BTreeSet::from_iter(leaders.iter().flat_map(|(_, led)| led).map(|led| led.group));
+    if !led.contains(&META_GROUP.0) {
+        let reason = "the meta group has no leader: if most nodes are gone for good, stop the others and run `roost rescue`";
+        return Err(Impossible(reason.to_owned()));
+    }
+    let meta = shared.meta_state();
+    let is_silent = |node: &NodeId| meta.nodes.contains_key(node) && !reports.0.contains_key(node);
+    if let Some(node) = reports.running().into_iter().find(is_silent) {
+        return Err(Impossible(format!(
+            "node {node} runs and does not answer this node; try again"
+        )));
+    }
+    let mut losses = QuorumLoss::find(&meta, &reports);
+    losses.retain(|loss| !led.contains(&partition_group(loss.unit, loss.partition).0));
+    let (own, others): (Vec<_>, Vec<_>) = losses.into_iter().partition(|loss| loss.unit == unit);
+    if own.is_empty() {
+        return Err(Impossible(format!(
+            "every partition of {} has its quorum, so there is nothing to rescue: replace a dead node with `roost cluster \
+             remove`, which loses nothing",
+            meta.hub_label(unit)
+        )));
+    }
+    let lost = BTreeSet::from_iter(own.iter().flat_map(|loss| &loss.down).copied());
+    let others = others.iter().filter(|loss| !loss.down.is_disjoint(&lost));
+    let partitions = own.iter().map(|loss| {
+        let group = partition_group(unit, loss.partition);
+        let best = reports.best(group);
+        RescuedPartition {
+            id: loss.partition.get(),
+            node: best.map(|(node, _)| node.get()),
+            last_entry: best
+                .and_then(|(_, best)| best.last)
+                .map(|last| last.to_string()),
+            is_complete: reports
+                .replicas(group)
+                .any(|(_, replica)| replica.is_complete),
+        }
+    });
+    let rescue = HubRescue {
+        partitions: partitions.collect(),
+        other_hubs: others.map(|loss| meta.hub_label(loss.unit)).collect(),
+        lost: lost.into_iter().map(NodeId::get).collect(),
+    };
+    Ok((rescue, reports))
+}
+
+async fn order_fork(
+    shared: &Shared,
+    unit: UnitId,
+    partition: PartitionId,
+    reports: &Reports,
+) -> Result<(), HubAdminError> {
+    let meta = shared.meta_state();
+    let placed = meta.replicas(unit, partition);
+    let best = reports.best(partition_group(unit, partition));
+    let node = best
+        .map(|(node, _)| node)
+        .or(placed.first().copied())
+        .unwrap_or(shared.me);
+    let running = placed.iter().filter(|node| reports.0.contains_key(node));
+    let order = ForkReplica {
+        unit,
+        partition,
+        last: best.and_then(|(_, best)| best.last),
+        voters: running.chain([&node]).map(|node| node.get()).collect(),
+    };
+    let forked = match node == shared.me {
+        true => fork(shared, order).await.map_err(|error| error.to_string()),
+        false => peer_call::ask(&shared.network, node, &order)
+            .await
+            .map_err(|error| error.to_string()),
+    };
+    forked.map_err(|error| {
+        Impossible(format!(
+            "node {node} could not rescue partition {partition}: {error}; run the rescue again"
+        ))
+    })
+}
+
+pub(crate) async fn answer(shared: &Shared, order: ForkReplica) -> Result<(), Refused> {
+    fork(shared, order)
+        .await
+        .map_err(|error| refused(STOPPED, error))
+}
+
+/// Leaves the replica closed. Hosting opens it again, as it has a log.
+async fn fork(shared: &Shared, order: ForkReplica) -> Result<(), RecoveryError> {
+    let ForkReplica {
+        unit,
+        partition: id,
+        last,
+        voters,
+    } = order;
+    let _hosting = shared.hosting.lock().await;
+    let hosted = shared.unit(unit).ok_or(MetaRejection::UnknownUnit)?;
+    if let Some(replica) = hosted.replica(id) {
+        hosting::stop_replica(shared, &hosted, &replica).await;
+    }
+    let group = partition_group(unit, id);
+    let mut log = hosting::log_of(shared, group)?;
+    if log.last_log_id()?.as_ref().map(position) != last {
+        return Err(Impossible("its log has grown since it was chosen".to_owned()).into());
+    }
+    let term = log.vote()?.map_or(0, |vote| vote.leader_id.term) + TERM_JUMP;
+    // Before the rows, which a crash may leave without the rest: openraft demands a vote that is no older than they are.
+    log.save_vote(&Vote::new(term, shared.me.get())).await?;
+    let (meta, now) = (shared.meta_state(), shared.time.now());
+    let name = meta.group_name(group);
+    let survivor = Survivor::running(shared.me, &shared.storage);
+    let forked = blocking::run(move || {
+        let mut partition = open_for_replay(&survivor.state, &meta, unit, id)?;
+        survivor.replay(group, partition.applied().position, |entries| {
+            Ok(partition.apply(entries).map(drop)?)
+        })?;
+        drop(partition);
+        let fork = roost_partition::fork_in_term(
+            &survivor.state,
+            group,
+            id,
+            voters_bytes(voters),
+            now,
+            term,
+        )?;
+        Ok::<_, RecoveryError>(fork)
+    });
+    let fork = forked.await??;
+    tracing::warn!(entry = %fork, "{name} is rescued from this node's replica");
+    let state = shared.storage.state.clone();
+    blocking::run(move || state.flush()).await??;
+    Ok(log.continue_after(fork, shared.me).await?)
+}

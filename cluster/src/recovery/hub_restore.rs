@@ -1,0 +1,184 @@
+//! Restores a hub from the rows of a backup while the cluster serves its other hubs.
+//!
+//! ```text
+//!  reserve a number ─► write the rows at this node ─► fork each partition ─► commit the hub to the meta group
+//! ```
+//!
+//! The first voters of each partition are this node and those of its placement. Only this node has a log, so it is
+//! elected and sends the others snapshots; nothing is acknowledged before a majority has them.
+
+use std::sync::Arc;
+
+use roost_model::{Level, NodeId, PartitionId, UnitId};
+use roost_partition::{BackupRow, Partition, PartitionBackup, Position, invariant};
+use tokio::runtime::Handle;
+
+use super::RecoveryError;
+use super::row_writer::RowWriter;
+use super::survivor::open_partition;
+use crate::backup::HubRecord;
+use crate::hub_admin::{FIRST_ELECTIONS, HubAdminError};
+use crate::ids::partition_group;
+use crate::meta::{MetaCommand, MetaRejection, Reservation, RestoreCommand, RestoredUnit};
+use crate::raft::encoding::voters_bytes;
+use crate::shared::{Cluster, Shared};
+use crate::{blocking, hosting};
+
+/// A restore stops before it leaves the node less free space than this.
+const LEAST_FREE_BYTES: u64 = 256 << 20;
+
+/// A restore into the running cluster. Dropped before its commit, it has every node erase what was written.
+#[derive(Debug)]
+pub struct HubRestore {
+    cluster: Cluster,
+    unit: UnitId,
+    writer: RowWriter,
+    runtime: Handle,
+}
+
+impl HubRestore {
+    /// Reserves a number for the hub, if the cluster can take it as it is.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when another hub has one of its names or the cluster has no key of its own.
+    pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
+        let shared = cluster.shared();
+        cluster.require_level(Level::DOCUMENTS).await?;
+        plan(shared, hub)?;
+        let reservation = Reservation {
+            node: shared.me,
+            incarnation: cluster.incarnation(),
+            token: rand::random(),
+        };
+        cluster
+            .change_hubs(MetaCommand::Restore(RestoreCommand::Reserve(reservation)))
+            .await?;
+        let unit = shared.meta_state().reserved_for(reservation);
+        Ok(HubRestore {
+            cluster: cluster.clone(),
+            unit: unit.ok_or(MetaRejection::RestoreAbandoned)?,
+            writer: RowWriter::default(),
+            runtime: Handle::current(),
+        })
+    }
+
+    /// Blocks on the disk.
+    ///
+    /// # Errors
+    /// A row is damaged, the disk is nearly full, or the database fails.
+    pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
+        let shared = self.cluster.shared();
+        if shared.storage.log.free_bytes()? < LEAST_FREE_BYTES {
+            return Err(RecoveryError::NoRoom(shared.me));
+        }
+        let group = partition_group(self.unit, partition);
+        Ok(self.writer.write(&shared.storage.state, group, rows)?)
+    }
+
+    /// Forgets what was written of a partition. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The database fails.
+    pub fn discard(&self, partition: PartitionId) -> Result<(), RecoveryError> {
+        let group = partition_group(self.unit, partition);
+        Ok(Partition::destroy(
+            &self.cluster.shared().storage.state,
+            group,
+        )?)
+    }
+
+    /// Turns the rows into a hub with the record's home, and waits up to ten seconds for its leaders. The record's
+    /// addresses are left to [`Cluster::add_address`].
+    ///
+    /// # Errors
+    /// A partition is not whole, or as [`HubRestore::begin`]. The cluster has no new hub then, unless the meta group
+    /// was lost while it wrote the commit.
+    pub async fn commit(
+        self,
+        hub: HubRecord,
+        partitions: Vec<PartitionBackup>,
+    ) -> Result<UnitId, RecoveryError> {
+        let (cluster, unit) = (&self.cluster, self.unit);
+        let shared = cluster.shared();
+        shared.record_usage().await;
+        let restored = plan(shared, &hub)?;
+        let (node, placement) = (shared.clone(), restored.placement.clone());
+        let forks = blocking::run(move || fork_all(&node, unit, &partitions, &placement)).await??;
+        for (id, fork) in (0..).map(PartitionId).zip(forks) {
+            let mut log = hosting::log_of(shared, partition_group(unit, id))?;
+            log.continue_after(fork, shared.me).await?;
+        }
+        for (key, document) in hub.documents.iter() {
+            let stage = RestoreCommand::Stage(unit, key.clone(), document.clone());
+            cluster.change_hubs(MetaCommand::Restore(stage)).await?;
+        }
+        let commit = RestoreCommand::Commit(unit, Box::new(restored));
+        cluster.change_hubs(MetaCommand::Restore(commit)).await?;
+        shared.await_leaders(unit, FIRST_ELECTIONS).await;
+        Ok(unit)
+    }
+}
+
+impl Drop for HubRestore {
+    fn drop(&mut self) {
+        let (shared, unit) = (self.cluster.shared().clone(), self.unit);
+        let _entered = self.runtime.enter();
+        self.cluster.shared().spawn(async move {
+            while shared.meta_state().restores.contains_key(&unit) {
+                let release = MetaCommand::Restore(RestoreCommand::Release(unit));
+                if shared.propose_meta(release).await.is_ok() {
+                    return;
+                }
+            }
+        });
+    }
+}
+
+/// Places the hub, and checks that the cluster can take it.
+fn plan(shared: &Shared, hub: &HubRecord) -> Result<RestoredUnit, HubAdminError> {
+    let meta = shared.meta_state();
+    let restored = RestoredUnit {
+        unit: hub.unit.clone(),
+        certificate: hub.certificate.clone(),
+        routing: hub.routing.clone(),
+        home: hub.home.clone(),
+        placement: meta.first_placement(&hub.unit, &hub.home),
+    };
+    meta.check_restored(&restored)?;
+    meta.check_majorities(&hub.unit, &hub.home, |node| shared.reaches(node))?;
+    Ok(restored)
+}
+
+/// Gives the position of each partition. All of it is on disk when this returns.
+fn fork_all(
+    shared: &Arc<Shared>,
+    unit: UnitId,
+    partitions: &[PartitionBackup],
+    placement: &[Vec<NodeId>],
+) -> Result<Vec<Position>, RecoveryError> {
+    let (state, now) = (&shared.storage.state, shared.time.now());
+    let mut forks = Vec::new();
+    for (id, nodes) in (0..).map(PartitionId).zip(placement) {
+        let group = partition_group(unit, id);
+        let inconsistent = |reason: String| RecoveryError::Inconsistent(id, reason);
+        let partition = partitions.get(usize::from(id.get()));
+        partition
+            .ok_or_else(|| inconsistent("it is missing".to_owned()))?
+            .finish_restore(state, group)?;
+        let voters = nodes.iter().chain([&shared.me]).map(|node| node.get());
+        forks.push(roost_partition::fork(
+            state,
+            group,
+            id,
+            voters_bytes(voters.collect()),
+            now,
+        )?);
+        // A partition that cannot be opened would stop every node that gets a replica of it.
+        let reader = open_partition(state, unit, id)?.reader();
+        if let Some(violation) = invariant::check_counters(&reader)?.first() {
+            return Err(inconsistent(violation.to_string()));
+        }
+    }
+    state.flush()?;
+    Ok(forks)
+}

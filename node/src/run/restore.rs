@@ -1,0 +1,117 @@
+//! Restores a hub into the running cluster from a backup that arrives over HTTPS.
+
+use std::io::{self, Read};
+use std::net::IpAddr;
+
+use anyhow::{Context as _, ensure};
+use bytes::{Buf as _, Bytes};
+use roost_cluster::recovery::{HubRestore, RecoveryError};
+use roost_cluster::{Cluster, HubAdminError, HubRecord};
+use roost_http::{AdminError, RestoreOptions, RestoredHub};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+
+use crate::backup::{Backup, Found, adjust, read_frames};
+
+pub(super) async fn restore(
+    cluster: Cluster,
+    chunks: mpsc::Receiver<Bytes>,
+    options: RestoreOptions,
+) -> Result<RestoredHub, AdminError> {
+    let restored = try_restore(&cluster, chunks, options).await;
+    restored.map_err(|error| {
+        tracing::warn!(error = format!("{error:#}"), "a hub was not restored");
+        let refusal = match error.downcast_ref::<RecoveryError>() {
+            Some(RecoveryError::Cluster(refusal)) => refusal.clone(),
+            Some(full @ RecoveryError::NoRoom(_)) => HubAdminError::Impossible(full.to_string()),
+            _ => return AdminError::Invalid(format!("{error:#}")),
+        };
+        match cluster.name_the_holder(refusal) {
+            HubAdminError::Unavailable(error) => AdminError::Unavailable(error.to_string()),
+            refusal => AdminError::Conflict(refusal.to_string()),
+        }
+    })
+}
+
+async fn try_restore(
+    cluster: &Cluster,
+    chunks: mpsc::Receiver<Bytes>,
+    options: RestoreOptions,
+) -> anyhow::Result<RestoredHub> {
+    let (node, runtime) = (cluster.clone(), Handle::current());
+    let input = Upload {
+        chunks,
+        rest: Bytes::new(),
+    };
+    let receiving = tokio::task::spawn_blocking(move || receive(&node, &runtime, input, &options));
+    let (restore, backup) = receiving.await??;
+    let name = backup.hub.unit.settings.configuration.name.to_string();
+    let addresses = backup.hub.addresses.clone();
+    let unit = restore.commit(backup.hub, backup.partitions).await?;
+    tracing::info!(hub = name, "the hub is restored from a backup");
+    let mut warnings = Vec::new();
+    for ip in addresses {
+        if let Err(error) = cluster.add_address(unit, ip).await {
+            warnings.push(format!("the floating IP {ip} is not restored: {error}"));
+        }
+    }
+    Ok(RestoredHub { name, warnings })
+}
+
+/// Writes the rows as they arrive. Blocks.
+fn receive(
+    cluster: &Cluster,
+    runtime: &Handle,
+    input: Upload,
+    options: &RestoreOptions,
+) -> anyhow::Result<(HubRestore, Backup)> {
+    let mut restore = None;
+    let visit = |found| {
+        match (found, &restore) {
+            (Found::Hub(mut hub), _) => {
+                prepare(&mut hub, options)?;
+                let begun = runtime.block_on(HubRestore::begin(cluster, &hub));
+                restore = Some(begun.map_err(RecoveryError::from)?);
+            }
+            (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
+            (Found::Discard(id), Some(restore)) => restore.discard(id)?,
+            (_, None) => anyhow::bail!("the backup has rows before its hub"),
+        }
+        Ok(())
+    };
+    let mut backup = read_frames(input, "cannot use the backup", drop, visit)?;
+    prepare(&mut backup.hub, options)?;
+    Ok((restore.context("the backup holds no hub")?, backup))
+}
+
+/// An owner cannot rename a hub to an address, under which clients of other hubs dial the nodes, and so cannot bring
+/// such a name in a backup either.
+fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
+    let name = hub.unit.settings.configuration.name.as_str();
+    ensure!(
+        options.name.is_some() || (name != "localhost" && name.parse::<IpAddr>().is_err()),
+        "the hub's name {name} is an address, which clients of other hubs may dial: give the hub a name with --name"
+    );
+    adjust(hub, options);
+    Ok(())
+}
+
+/// The body of the request, as a thread reads it.
+struct Upload {
+    chunks: mpsc::Receiver<Bytes>,
+    rest: Bytes,
+}
+
+impl Read for Upload {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.rest.is_empty() {
+            match self.chunks.blocking_recv() {
+                Some(chunk) => self.rest = chunk,
+                None => return Ok(0),
+            }
+        }
+        let length = buffer.len().min(self.rest.len());
+        self.rest.copy_to_slice(&mut buffer[..length]);
+        Ok(length)
+    }
+}

@@ -1,0 +1,136 @@
+//! Documents of a hub: small values that the meta group stores by kind and id, each in a row of its own.
+//!
+//! Every node has all documents in memory. The meta group replicates them, backs them up, restores them and deletes
+//! them with their hub without knowing what they mean. What grows with the number of devices belongs in the partitions.
+//!
+//! A new kind is a type that implements [`Document`], and a line in the table at the end of this file.
+
+mod ceilings;
+
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+use thiserror::Error;
+
+pub use self::ceilings::Ceilings;
+use crate::codec::{self, CodecError, Version};
+use crate::etag::ETag;
+use crate::level::Level;
+
+/// The content of one kind of document.
+pub trait Document: Encode + Decode<Version> {
+    /// Its line in the table of kinds.
+    const KIND: DocumentKind;
+    /// The newest layout that can be read.
+    const VERSION: u8;
+
+    /// The layout to write in a cluster of this level.
+    fn version_at(_level: Level) -> u8 {
+        Self::VERSION
+    }
+
+    /// Applies the checks that the document passed when it was stored. A restore calls it.
+    ///
+    /// # Errors
+    /// The document's first fault.
+    fn validate(&self) -> Result<(), InvalidDocument>;
+}
+
+/// The name of a document within its hub.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct DocumentKey {
+    pub kind: DocumentKind,
+    /// Empty for a kind of which a hub has one document.
+    pub id: String,
+}
+
+/// A document as the meta group stores it.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub struct StoredDocument {
+    /// The revision of the hub's settings that wrote it.
+    pub etag: ETag,
+    /// Its versioned encoding.
+    pub bytes: Arc<[u8]>,
+}
+
+/// Why a document cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum InvalidDocument {
+    #[error(transparent)]
+    Unreadable(#[from] CodecError),
+    #[error("{0}")]
+    Content(String),
+}
+
+impl DocumentKey {
+    /// The key of the document of type `D` with this id.
+    pub fn of<D: Document>(id: &str) -> Self {
+        Self {
+            kind: D::KIND,
+            id: id.to_owned(),
+        }
+    }
+}
+
+impl StoredDocument {
+    /// Decodes the content.
+    ///
+    /// # Errors
+    /// The bytes are damaged, or of a later release.
+    pub fn read<D: Document>(&self) -> Result<D, CodecError> {
+        codec::decode_versioned(D::VERSION, &self.bytes)
+    }
+}
+
+/// Documents may hold secrets.
+impl std::fmt::Debug for StoredDocument {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "StoredDocument({}, {} bytes)",
+            self.etag,
+            self.bytes.len()
+        )
+    }
+}
+
+macro_rules! kinds {
+    ($($kind:ident $name:literal since $level:expr;)*) => {
+        /// The kinds of documents, each named as the type of its content. Their order is the encoding: append only.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+        #[non_exhaustive]
+        pub enum DocumentKind {
+            $($kind,)*
+        }
+
+        impl DocumentKind {
+            /// The level since which nodes know the kind.
+            pub fn level(self) -> Level {
+                match self {
+                    $(Self::$kind => $level,)*
+                }
+            }
+
+            /// Its name in messages.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$kind => $name,)*
+                }
+            }
+
+            /// Decodes and validates a document of this kind.
+            ///
+            /// # Errors
+            /// The document's first fault.
+            pub fn validate(self, stored: &StoredDocument) -> Result<(), InvalidDocument> {
+                match self {
+                    $(Self::$kind => Document::validate(&stored.read::<$kind>()?),)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    Ceilings "ceilings" since Level::DOCUMENTS;
+}

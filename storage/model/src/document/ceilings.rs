@@ -1,0 +1,211 @@
+//! The highest retention and limits that the cluster's operator allows a hub's owner to set.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use serde_json::{Map, Value};
+
+use super::{Document, DocumentKind, InvalidDocument};
+use crate::byte_size::ByteSize;
+use crate::configuration::{HubConfiguration, InvalidConfiguration};
+use crate::duration;
+use crate::id::HubName;
+
+const AGE: &str = "retention.age";
+const SIZE: &str = "retention.partition_size";
+const DEFAULT_TTL: &str = "limits.devicebound_ttl_seconds";
+const LONGEST_TTL: &str = "limits.max_devicebound_ttl_seconds";
+
+/// Ceilings by the name of their setting, such as `limits.max_policies`, in seconds, bytes or items. A hub has none by
+/// default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Ceilings(BTreeMap<String, u64>);
+
+impl Document for Ceilings {
+    const KIND: DocumentKind = DocumentKind::Ceilings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        let checked = Self::default().changed(&self.to_json());
+        checked
+            .map(drop)
+            .map_err(|error| InvalidDocument::Content(error.to_string()))
+    }
+}
+
+impl Ceilings {
+    /// The ceilings after the changes in a JSON object; `null` removes one.
+    ///
+    /// # Errors
+    /// A name that is neither a retention nor a limit, or a ceiling below the least value of its setting.
+    pub fn changed(&self, changes: &Map<String, Value>) -> Result<Self, InvalidConfiguration> {
+        let sample = HubName::parse("hub").map_err(|error| invalid("name", error))?;
+        let sample = HubConfiguration::new(sample);
+        let (known, mut changed) = (values(&sample), self.clone());
+        for (setting, value) in changes {
+            if !known.contains_key(setting) {
+                let problem = "has no ceiling: name retention.age, retention.partition_size or one of limits.*";
+                return Err(invalid(setting, problem));
+            }
+            match value {
+                Value::Null => changed.0.remove(setting),
+                value => changed.0.insert(setting.clone(), parse(setting, value)?),
+            };
+        }
+        sample.changed(&changed.lowering(&sample))?;
+        Ok(changed)
+    }
+
+    /// The ceilings in the notation of their settings.
+    pub fn to_json(&self) -> Map<String, Value> {
+        let all = self.0.iter();
+        all.map(|(setting, most)| (setting.clone(), written(setting, *most)))
+            .collect()
+    }
+
+    /// The first setting that a change raises above its ceiling, with that ceiling as text.
+    pub fn exceeded_by(
+        &self,
+        before: &HubConfiguration,
+        after: &HubConfiguration,
+    ) -> Option<(String, String)> {
+        let (before, after) = (values(before), values(after));
+        let (setting, most) = self.0.iter().find(|(setting, most)| {
+            after.get(*setting) > Some(*most) && after.get(*setting) > before.get(*setting)
+        })?;
+        let ceiling = match written(setting, *most) {
+            Value::String(text) => text,
+            number => number.to_string(),
+        };
+        Some((setting.clone(), ceiling))
+    }
+
+    /// The changes that bring a configuration down to the ceilings, for [`HubConfiguration::changed`].
+    pub fn lowering(&self, configuration: &HubConfiguration) -> Map<String, Value> {
+        let mut changes = Map::new();
+        for (setting, value) in values(configuration) {
+            // The default time to live cannot exceed the longest one.
+            let longest = self.0.get(LONGEST_TTL).filter(|_| setting == DEFAULT_TTL);
+            let most = self.0.get(&setting).into_iter().chain(longest).min();
+            if let Some(most) = most.filter(|most| value > **most)
+                && let Some((section, member)) = setting.split_once('.')
+            {
+                let section = changes.entry(section).or_insert_with(|| Map::new().into());
+                section[member] = written(&setting, *most);
+            }
+        }
+        changes
+    }
+}
+
+/// Every setting that can have a ceiling, with its value.
+fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
+    let limits = serde_json::to_value(&configuration.limits).unwrap_or_default();
+    let limits = limits.as_object().into_iter().flatten();
+    let limits =
+        limits.filter_map(|(name, value)| Some((format!("limits.{name}"), value.as_u64()?)));
+    let retention = &configuration.retention;
+    let retention = [
+        (AGE.to_owned(), retention.age.as_secs()),
+        (SIZE.to_owned(), retention.partition_size.bytes()),
+    ];
+    limits.chain(retention).collect()
+}
+
+fn parse(setting: &str, value: &Value) -> Result<u64, InvalidConfiguration> {
+    let parsed = match setting {
+        AGE => duration::deserialize(value).map(|age| age.as_secs()),
+        SIZE => serde_json::from_value(value.clone()).map(ByteSize::bytes),
+        _ => {
+            let problem = || invalid(setting, format!("must be a whole number, not {value}"));
+            return value.as_u64().ok_or_else(problem);
+        }
+    };
+    parsed.map_err(|error| invalid(setting, format!("is invalid: {error}")))
+}
+
+fn written(setting: &str, number: u64) -> Value {
+    let written = match setting {
+        AGE => duration::serialize(&Duration::from_secs(number), serde_json::value::Serializer),
+        SIZE => serde_json::to_value(ByteSize::new(number)),
+        _ => Ok(number.into()),
+    };
+    written.unwrap_or_default()
+}
+
+fn invalid(setting: &str, problem: impl ToString) -> InvalidConfiguration {
+    InvalidConfiguration::Setting {
+        key: setting.chars().take(64).collect(),
+        problem: problem.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::codec;
+
+    fn ceilings(changes: &Value) -> Result<Ceilings, String> {
+        let changed = Ceilings::default().changed(changes.as_object().unwrap());
+        changed.map_err(|error| error.to_string())
+    }
+
+    fn hub(changes: &Value) -> HubConfiguration {
+        let hub = HubConfiguration::new(HubName::parse("b").unwrap());
+        hub.changed(changes.as_object().unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_setting_may_rise_to_its_ceiling_and_no_further() {
+        let most = ceilings(&json!({SIZE: "8 GiB", "limits.max_policies": 20})).unwrap();
+        let exceeded = |changes| most.exceeded_by(&hub(&json!({})), &hub(&changes));
+        assert_eq!(exceeded(json!({"limits": {"max_policies": 20}})), None);
+        assert_eq!(
+            exceeded(json!({"retention": {"partition_size": "1000 TiB"}})),
+            Some((SIZE.to_owned(), "8 GiB".to_owned()))
+        );
+        let above = hub(&json!({"limits": {"max_policies": 30}}));
+        assert_eq!(most.exceeded_by(&above, &above), None);
+    }
+
+    #[test]
+    fn lowering_gives_a_valid_configuration_at_the_ceilings() {
+        let most = json!({AGE: "2h", SIZE: 20_000_001, LONGEST_TTL: 60, "limits.max_policies": 99});
+        let (most, before) = (ceilings(&most).unwrap(), hub(&json!({})));
+        let after = before.changed(&most.lowering(&before)).unwrap();
+        assert_eq!(after.retention.age, Duration::from_secs(7200));
+        assert_eq!(after.retention.partition_size.bytes(), 20_000_001);
+        assert_eq!(after.limits.devicebound_ttl_seconds, 60);
+        assert_eq!(after.limits.max_policies, before.limits.max_policies);
+        assert_eq!(Document::validate(&most), Ok(()));
+    }
+
+    #[test]
+    fn a_ceiling_that_no_setting_could_meet_is_refused_by_name() {
+        for (changes, cause) in [
+            (json!({"aliases": 1}), "aliases has no ceiling"),
+            (json!({AGE: "5s"}), "at least 1 minute"),
+            (json!({AGE: "soon"}), "retention.age is invalid"),
+            (
+                json!({"limits.max_policies": 0}),
+                "max_policies must be from 1",
+            ),
+            (
+                json!({"limits.max_policies": "x"}),
+                "must be a whole number",
+            ),
+        ] {
+            let refusal = ceilings(&changes).unwrap_err();
+            assert!(refusal.contains(cause), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn the_stored_layout_stays() {
+        let most = ceilings(&json!({AGE: "1m"})).unwrap();
+        assert_eq!(codec::encode(1, &most), b"\x01\x01\x0dretention.age\x3c");
+    }
+}

@@ -1,0 +1,84 @@
+//! Checks the rows of a backup. Checksums show damage on the way, but a hub's owner may hand in a file with any content.
+
+use bytes::Bytes;
+use roost_engine::TableId;
+
+use crate::error::PartitionError;
+use crate::table::lane::{self, StoredLane};
+use crate::table::mark::Mark;
+use crate::table::partition_row::{self, PartitionRow};
+use crate::table::queue::{self, QueueHeader, RowKind};
+use crate::table::{
+    CHECKPOINT, EVENT, FEEDBACK, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, checkpoint, event,
+    feedback, membership, queue_expiry, session,
+};
+
+/// No counter in use comes near it, and none that is below can overflow.
+const HIGHEST_COUNTER: u64 = 1 << 62;
+
+/// Decodes a row of any table but those of identities and twins.
+pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), PartitionError> {
+    match table {
+        // The reader of the backup has decoded it.
+        PARTITION if tail[..] == partition_row::TAIL => Ok(()),
+        PARTITION if tail[..] == membership::TAIL => membership::decode(value).map(drop),
+        PARTITION if tail.first() == lane::tail(Default::default()).first() => {
+            StoredLane::decode(value).map(drop)
+        }
+        PARTITION => Mark::decode(tail, value).map(drop),
+        SESSION => session::decode(value).map(drop),
+        CHECKPOINT => checkpoint::decode(value).map(drop),
+        EVENT => events(tail, value),
+        QUEUE => match queue::split_tail(tail).map(|(_, kind)| kind) {
+            Some(RowKind::Header) => QueueHeader::decode(value).map(drop),
+            Some(RowKind::Message(_)) => queue::decode_message(value).map(drop),
+            Some(RowKind::Content(_)) => queue::decode_content(value).map(drop),
+            Some(RowKind::DeadLetter(_)) => queue::decode_dead_letter(value).map(drop),
+            None => Err(PartitionError::row("queue", "a key of no known kind")),
+        },
+        QUEUE_EXPIRY => queue_expiry::parse(tail).map(drop),
+        FEEDBACK if tail[..] == feedback::record_tail(feedback::number_of(tail)?) => {
+            feedback::decode_record(value).map(drop)
+        }
+        FEEDBACK => feedback::decode_batch(value).map(drop),
+        _ => Ok(()),
+    }
+}
+
+fn events(tail: &[u8], value: &Bytes) -> Result<(), PartitionError> {
+    let batch = event::decode(tail, value.clone())?;
+    if event::is_gap(&batch) {
+        return Ok(());
+    }
+    for record in &batch {
+        let (_, record) = record.map_err(|error| PartitionError::row("event", error))?;
+        let decoded = record.identity().and_then(|_| record.event());
+        decoded.map_err(|error| PartitionError::row("event", error))?;
+    }
+    Ok(())
+}
+
+/// Refuses counters that would overflow, which would stop every replica.
+pub(super) fn counters(row: &PartitionRow) -> Result<(), PartitionError> {
+    let position = row.position.map_or(0, |last| last.index.max(last.term));
+    let counters = [
+        position,
+        row.next.get(),
+        row.appended_bytes,
+        row.last_epoch.get(),
+        row.last_generation.get(),
+        row.last_etag.0,
+        row.last_message,
+        row.feedback_next,
+    ];
+    let is_ordered = row.begin <= row.next
+        && row.trimmed_bytes <= row.appended_bytes
+        && row.feedback_begin <= row.feedback_next;
+    match is_ordered && counters.iter().all(|counter| *counter <= HIGHEST_COUNTER) {
+        true => Ok(()),
+        false => Err(PartitionError::row(
+            "partition",
+            "its counters are out of range",
+        )),
+    }
+}

@@ -1,0 +1,74 @@
+//! Checksums of a replica's rows, one slice at a time. A slice holds its view only while it is read, so a pass over a
+//! large partition may take hours without keeping deleted rows on the disk.
+
+use bincode::{Decode, Encode};
+
+use crate::digest::Digest;
+use crate::error::PartitionError;
+use crate::index_waiters::AwaitedView;
+use crate::read_view::add_row;
+use crate::shared::ExportGuard;
+use crate::table::OF_A_PARTITION;
+
+/// Where a slice begins; by default at the first row.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct RowCursor {
+    /// The position among the partition's tables.
+    table: u8,
+    tail: Vec<u8>,
+}
+
+/// The result of reading a slice. Equal replicas at the same entry give equal ones.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct SliceChecksum {
+    checksum: u64,
+    /// Where the next slice begins; none after the last row.
+    pub next: Option<RowCursor>,
+}
+
+/// A view of a replica as of one entry, which may still have to be applied.
+#[derive(Debug)]
+pub struct PendingView {
+    pub(crate) view: AwaitedView,
+    pub(crate) _guard: ExportGuard,
+}
+
+impl PendingView {
+    /// Reads about `bytes` of rows from the cursor on. None if the entry has not been applied yet.
+    ///
+    /// # Errors
+    /// A database error.
+    pub fn checksum(
+        self,
+        from: &RowCursor,
+        bytes: usize,
+    ) -> Result<Option<SliceChecksum>, PartitionError> {
+        let Some(view) = self.view.take() else {
+            return Ok(None);
+        };
+        let (mut digest, mut read, mut next) = (Digest::default(), 0, None);
+        for (number, table) in (0..).zip(OF_A_PARTITION).skip(from.table.into()) {
+            let mut first = view.first_tail(table);
+            if number == from.table {
+                first = first.max(from.tail.clone());
+            }
+            view.walk(table, &first, |tail, value| {
+                if read >= bytes {
+                    next = Some(RowCursor {
+                        table: number,
+                        tail: tail.to_vec(),
+                    });
+                    return false;
+                }
+                add_row(&mut digest, table, tail, value);
+                read += tail.len() + value.len();
+                true
+            })?;
+            if next.is_some() {
+                break;
+            }
+        }
+        let checksum = digest.finish();
+        Ok(Some(SliceChecksum { checksum, next }))
+    }
+}
