@@ -174,3 +174,16 @@ tests:
           - exp_labels: { severity: critical, hub: a.example, endpoint: db }
             exp_annotations:
               summary: "retention takes events of a.example before db has them"
+  - name: the replicas of one partition begin to differ
+    interval: 1m
+    input_series:
+      - { series: 'roost_partitions_differing{instance="n1",hub="a.example"}', values: 0+0x4 1+0x4 }
+      - { series: 'roost_partitions_differing{instance="n2",hub="a.example"}', values: 0+0x9 }
+    alert_rule_test:
+      - { alertname: RoostReplicasDiffer, eval_time: 3m, exp_alerts: [] }
+      - alertname: RoostReplicasDiffer
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: a.example }
+            exp_annotations:
+              summary: "replicas of a.example hold different rows; `roost cluster status` names them"

@@ -65,6 +65,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} rejects new connections: raise its limit of open files, or add nodes"
+      - alert: RoostReplicasDiffer
+        expr: sum by (hub) (roost_partitions_differing) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "replicas of {{ $labels.hub }} hold different rows; `roost cluster status` names them"
       - alert: RoostCertificateEnds
         expr: roost_tls_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: warning }

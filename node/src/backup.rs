@@ -21,3 +21,8 @@ pub(crate) use fetch::{Options, fetch};
 pub(crate) use input::{InputArgs, read_frames};
 pub(crate) use output::Output;
 pub(crate) use restoring::adjust;
+
+/// Whether a file that begins with these bytes is a backup, encrypted or not.
+pub(crate) fn is_backup(front: &[u8]) -> bool {
+    front.starts_with(frames::MAGIC) || front.starts_with(encryption::MAGIC)
+}

@@ -15,7 +15,7 @@ use roost_model::text::tidy;
 
 use crate::files;
 
-const MAGIC: &[u8] = b"age-encryption.org/";
+pub(super) const MAGIC: &[u8] = b"age-encryption.org/";
 
 /// A public key to which a backup is encrypted.
 #[derive(Debug, Clone)]

@@ -15,7 +15,7 @@ use crc32c::crc32c_append;
 use roost_cluster::rpc::MAX_PAYLOAD;
 use roost_model::PartitionId;
 
-const MAGIC: &[u8; 13] = b"roost-backup\n";
+pub(super) const MAGIC: &[u8; 13] = b"roost-backup\n";
 const FORMAT: u8 = 1;
 
 /// The type of a frame's payload. Numbers are never reused.

@@ -27,7 +27,8 @@ Examples:
 
 Only for a cluster whose majority is gone for good: while a lost node can be brought back, that
 loses nothing, and a rescue may. Stop all surviving nodes first. This one becomes a cluster of its
-own, with the longest copy of each partition; all other machines join it under new ids.";
+own, with the longest copy of each partition; all other machines join it under new ids.
+If only one hub has lost its quorum, `roost hub rescue` keeps the others serving.";
 
 /// Form a working cluster from what survivors have, when the majority is gone for good
 #[derive(Debug, Args)]
