@@ -18,11 +18,6 @@ mod restoring;
 pub(crate) use contents::{Backup, Found};
 pub(crate) use encryption::{Recipient, generate_key};
 pub(crate) use fetch::{Options, fetch};
-pub(crate) use input::{InputArgs, read_frames};
+pub(crate) use input::{InputArgs, is_backup, read_frames};
 pub(crate) use output::Output;
 pub(crate) use restoring::adjust;
-
-/// Whether a file that begins with these bytes is a backup, encrypted or not.
-pub(crate) fn is_backup(front: &[u8]) -> bool {
-    front.starts_with(frames::MAGIC) || front.starts_with(encryption::MAGIC)
-}

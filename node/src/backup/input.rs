@@ -99,3 +99,11 @@ impl<R: Read, W: Write> Read for Tee<R, W> {
         Ok(length)
     }
 }
+
+/// Whether a regular file begins as a backup does, encrypted or not.
+pub(crate) fn is_backup(path: &Path) -> bool {
+    let mut front = [0; 32];
+    path.is_file()
+        && std::fs::File::open(path).is_ok_and(|mut file| file.read_exact(&mut front).is_ok())
+        && (front.starts_with(super::frames::MAGIC) || front.starts_with(super::encryption::MAGIC))
+}

@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use clap::Args;
 
-use crate::files;
 use crate::output::{Paint, one_line, say};
 use crate::service::{ServiceClient, TargetArgs};
 use crate::transfer::{Import, Imported};
+use crate::{backup, files};
 
 /// Where errors go when the devices come from no file.
 const ERRORS: &str = "roost-import.errors";
@@ -47,6 +47,11 @@ pub(super) struct ImportArgs {
 
 impl ImportArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
+        ensure!(
+            !backup::is_backup(&self.file),
+            "{} is a backup, not a list of devices: `roost restore` reads it",
+            files::shown(&self.file, "input")
+        );
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let errors = self.errors.unwrap_or_else(|| errors_beside(&self.file));
         let import = Import::new(client, &self.file, &errors, self.first_line)?;

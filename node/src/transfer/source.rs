@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use roost_model::text::{Decoder, Documents, Found, InvalidDocument};
 use tokio::sync::mpsc;
 
-use crate::backup;
 use crate::files::{self, FileError};
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -99,14 +98,9 @@ fn check(path: &Path) -> Result<(), FileError> {
     let mut input = files::open(path)?;
     let (mut decoder, mut text) = (Decoder::default(), String::new());
     let mut bytes = vec![0; CHUNK_BYTES];
-    let mut is_front = true;
     loop {
         let read = input.read(&mut bytes);
         let read = read.map_err(|error| FileError::new("read", path, error))?;
-        if std::mem::take(&mut is_front) && backup::is_backup(&bytes) {
-            let cause = "it is a backup, not a list of devices: `roost restore` reads it";
-            return Err(FileError::new("import", path, cause));
-        }
         text.clear();
         let decoded = match bytes.get(..read) {
             Some(chunk) if read > 0 => decoder.push(chunk, &mut text),

@@ -45,6 +45,7 @@ async fn hubs_have_budgets_ceilings_and_names_of_their_own() {
     );
     site.roost("backup b.backup --hub b.test");
     site.roost("backup verify b.backup");
+    site.assert_refused("import b.backup", "`roost restore` reads it");
 
     assert!(
         site.roost("hub show --json --hub b.test")
