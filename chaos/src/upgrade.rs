@@ -17,7 +17,7 @@ mod story;
 pub use plan::Plan;
 pub use report::{Report, Step};
 
-use story::Story;
+use story::{Checks, Story};
 
 /// Runs the whole story on a cluster of its own.
 ///
@@ -25,7 +25,7 @@ use story::Story;
 /// A node or a command does not do what it should, or the cluster does not settle in time. A broken promise is not
 /// an error here but stands in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
-    let mut story = Story::start(plan, 5 * story::NODES as u16).await?;
+    let mut story = Story::start(plan, Checks::Thorough).await?;
     story.upgrades(1).await?;
     story.cannot_finish(1).await?;
     story.needs_copies(2, 1).await?;
@@ -41,12 +41,12 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     story.end().await
 }
 
-/// The same with fewer partitions, and only one node that goes back: each kind of step once.
+/// The same with fewer partitions, each kind of step once, and replicas that are compared in the end only.
 ///
 /// # Errors
 /// As for [`run`].
 pub async fn run_short(plan: &Plan) -> anyhow::Result<Report> {
-    let mut story = Story::start(plan, 2 * story::NODES as u16).await?;
+    let mut story = Story::start(plan, Checks::Quick).await?;
     story.upgrades(1).await?;
     story.cannot_finish(1).await?;
     story.needs_copies(2, 1).await?;

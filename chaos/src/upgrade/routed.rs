@@ -32,8 +32,7 @@ struct RoutedHub {
 }
 
 impl Routed {
-    /// Routes the first hub's telemetry to a webhook; creates a second hub whose devices' messages go to a folder and
-    /// to another webhook.
+    /// Creates a second hub with devices of its own, and routes the telemetry of both hubs to files.
     pub(super) async fn start(fleet: &mut Fleet) -> anyhow::Result<Self> {
         // A new cluster is ready a moment before it has reached its release's level.
         let operator = fleet.operator(1);
@@ -48,9 +47,8 @@ impl Routed {
         let owner = fleet.service_as(1, owner.context("the new hub has no owner")?)?;
 
         let telemetry = "starts_with($connectionDeviceId, 'telemetry-')";
-        let first =
-            RoutedHub::start(fleet, fleet.service(1)?, &["webhook-batches"], telemetry).await?;
-        let second = RoutedHub::start(fleet, owner, &["folder", "webhook-batches"], "true").await?;
+        let first = RoutedHub::start(fleet, fleet.service(1)?, &["folder"], telemetry).await?;
+        let second = RoutedHub::start(fleet, owner, &["folder"], "true").await?;
         let (trust, mut publishers) = (fleet.trust()?, Vec::new());
         for number in 0..DEVICES {
             let id = format!("routed-{number}").parse()?;
@@ -71,9 +69,13 @@ impl Routed {
         })
     }
 
-    /// Waits until the second hub's devices get on, and every endpoint has got past where its stream ends now.
+    /// Waits until the second hub's devices get on.
     pub(super) async fn goes_on(&self) -> anyhow::Result<()> {
-        self.load.goes_on(PATIENCE, |_| true).await?;
+        self.load.goes_on(PATIENCE, |_| true).await
+    }
+
+    /// Waits until every endpoint has got past where its stream ends now.
+    pub(super) async fn catches_up(&self) -> anyhow::Result<()> {
         tokio::try_join!(self.first.catches_up(), self.second.catches_up()).map(drop)
     }
 
@@ -144,7 +146,10 @@ impl RoutedHub {
         self.catches_up().await?;
         let mut deliveries = Vec::new();
         for mut target in self.targets {
-            let arrivals = target.read().await?.into_iter().map(convert);
+            // The folder holds the files of both hubs.
+            let is_own =
+                |one: &Arrival| journals.iter().any(|own| own.device.as_str() == one.device);
+            let arrivals = target.read().await?.into_iter().filter(is_own).map(convert);
             let arrivals = arrivals.collect::<anyhow::Result<Vec<_>>>()?;
             deliveries.push(Delivery::of(
                 &target.name,
@@ -158,7 +163,7 @@ impl RoutedHub {
     }
 }
 
-/// The first hub's devices send their two numbers as plain text, which a webhook gets in base64.
+/// The first hub's devices send their two numbers as plain text, which an endpoint gets in base64.
 fn with_json_body(arrival: Arrival) -> anyhow::Result<Arrival> {
     let encoded: String = serde_json::from_str(&arrival.body)?;
     let text = String::from_utf8(STANDARD.decode(encoded)?)?;

@@ -27,10 +27,20 @@ const BUSY: &str = "were never at the same entry";
 /// Counts the copies of partitions that a node's replicas gave to others.
 const COPIES: &str = "roost_raft_snapshots_sent_total";
 
+/// How much is checked between the steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Checks {
+    /// After each step the leaders are even again and all replicas are equal.
+    Thorough,
+    /// After each step all nodes are ready and everybody gets on. Replicas are compared in the end.
+    Quick,
+}
+
 /// A cluster of two releases, and what was done to it so far.
 #[derive(Debug)]
 pub(super) struct Story {
     fleet: Fleet,
+    checks: Checks,
     work: Work,
     /// None if the earlier release has no routes.
     routed: Option<Routed>,
@@ -42,7 +52,12 @@ pub(super) struct Story {
 
 impl Story {
     /// Three nodes of the earlier release, and everybody who works.
-    pub(super) async fn start(plan: &Plan, partitions: u16) -> anyhow::Result<Self> {
+    pub(super) async fn start(plan: &Plan, checks: Checks) -> anyhow::Result<Self> {
+        // As many for each node.
+        let partitions = match checks {
+            Checks::Thorough => 15,
+            Checks::Quick => 6,
+        };
         let fleet = FleetPlan {
             folder: plan.folder.clone(),
             first_address: plan.first_address,
@@ -85,6 +100,7 @@ impl Story {
         let work = Work::start(&fleet, hands).await?;
         Ok(Self {
             fleet,
+            checks,
             work,
             routed,
             earlier: plan.earlier.clone(),
@@ -127,6 +143,7 @@ impl Story {
     /// other release, gives it copies of partitions.
     pub(super) async fn needs_copies(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
         let given = async |fleet: &Fleet| fleet.probes(from)?.metric(COPIES).await;
+        self.settles().await?;
         let before = given(&self.fleet).await?;
         let status = self.fleet.service(node)?.cluster().await?;
         let leads = status.partitions.iter().any(|one| one.leader == Some(node));
@@ -225,6 +242,7 @@ impl Story {
 
     /// Lets everybody come to the end, and holds every promise against what they noted.
     pub(super) async fn end(self) -> anyhow::Result<Report> {
+        self.settles().await?;
         let mut work = self
             .work
             .finish(&self.fleet, 1, Vec::new(), self.excuses)
@@ -278,11 +296,29 @@ impl Story {
         .await?
     }
 
-    /// Waits until all is as before, compares all replicas, and notes the step. Connections to the nodes that it
-    /// hit may have broken.
-    async fn ends(&mut self, what: String, hit: &[u64], begin: Instant) -> anyhow::Result<()> {
+    /// Waits until all replicas and routes keep up and the leaders are even.
+    async fn settles(&self) -> anyhow::Result<()> {
         let nodes: Vec<u64> = (1..=NODES).collect();
-        let calm = settled(&self.fleet, &nodes, &self.work, PATIENCE).await;
+        settled(&self.fleet, &nodes, &self.work, PATIENCE).await?;
+        match &self.routed {
+            Some(routed) => routed.catches_up().await,
+            None => Ok(()),
+        }
+    }
+
+    async fn serves(&self) -> anyhow::Result<()> {
+        for node in 1..=NODES {
+            self.fleet.probes(node)?.until_ready(PATIENCE).await?;
+        }
+        self.work.goes_on(PATIENCE).await
+    }
+
+    /// Makes the checks, and notes the step. Connections to the nodes that it hit may have broken.
+    async fn ends(&mut self, what: String, hit: &[u64], begin: Instant) -> anyhow::Result<()> {
+        let calm = match self.checks {
+            Checks::Thorough => self.settles().await,
+            Checks::Quick => self.serves().await,
+        };
         calm.with_context(|| what.clone())?;
         if let Some(routed) = &self.routed {
             routed.goes_on().await.with_context(|| what.clone())?;
@@ -293,9 +329,10 @@ impl Story {
             from: begin,
             to,
         }));
-        self.replicas_are_equal()
-            .await
-            .with_context(|| what.clone())?;
+        if self.checks == Checks::Thorough {
+            let equal = self.replicas_are_equal().await;
+            equal.with_context(|| what.clone())?;
+        }
         let step = Step {
             what,
             took: begin.elapsed(),
