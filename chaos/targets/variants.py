@@ -170,7 +170,8 @@ class SelfSignedPostgres(databases.Postgres):
 
     def begin(self) -> None:
         request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=db"]
-        request += ["-addext", f"subjectAltName=IP:{self.host}", "-keyout", self.key, "-out", self.certificate]
+        request += ["-addext", f"subjectAltName=IP:{self.host}"]
+        request += ["-keyout", str(self.key), "-out", str(self.certificate)]
         subprocess.run([program("openssl"), *request], check=True, capture_output=True)
         super().begin()
 

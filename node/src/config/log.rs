@@ -10,6 +10,7 @@ use super::ConfigError;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct LogConfig {
+    /// `text` for people, or `json` with one object a line.
     pub(crate) format: LogFormat,
     /// Directives as in `RUST_LOG`: `info`, `warn,roost_mqtt=debug`.
     pub(crate) filter: String,

@@ -65,9 +65,6 @@ const NOT_REWORDED: &[&str] = &[
     "docs/reference/settings.md",
 ];
 
-/// Dead anchors that are known. Add none.
-const NOT_MENDED: &[&str] = &["tokio-rustls-in-three-crates"];
-
 /// Every Markdown file by its path.
 fn pages() -> BTreeMap<PathBuf, String> {
     let mut files = tree::all_files();
@@ -154,7 +151,6 @@ fn every_anchor_of_a_link_is_a_heading() {
     for (page, text) in &pages {
         for (file, anchor) in links(page, text) {
             if !anchor.is_empty()
-                && !NOT_MENDED.contains(&anchor.as_str())
                 && pages
                     .get(&file)
                     .is_some_and(|text| !anchors(text).contains(&anchor))
