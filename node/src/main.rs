@@ -19,6 +19,7 @@ mod service;
 mod settings;
 mod signals;
 mod simulate;
+mod stop_timeouts;
 mod telemetry;
 mod transfer;
 

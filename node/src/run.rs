@@ -18,10 +18,9 @@ mod probes;
 mod restore;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, bail};
-use roost_actors::{Hubs, Timings};
+use roost_actors::Hubs;
 use roost_cluster::transport::tcp::TcpTransport;
 use roost_cluster::{Cluster, SystemClock};
 use roost_edge::Edge;
@@ -36,20 +35,10 @@ use crate::policies::Policies;
 use crate::signals::Signals;
 use crate::{owner_socket, telemetry};
 
+use crate::stop_timeouts::{DRAIN_GRACE, HAND_OVER};
 use certificates::Certificates;
 use files::FileLimit;
 use probes::State;
-
-/// How long the listeners may take to hand over what they have read, after the last session is drained.
-const DRAIN_GRACE: Duration = Duration::from_secs(5);
-
-/// How long the cluster layer may take to give its leaderships away and to flush.
-const HAND_OVER: Duration = Duration::from_secs(8);
-
-/// How long a node takes at most from the signal to its end, unless `sessions.drain` says otherwise.
-pub(crate) const LONGEST_STOP: Duration = Timings::DRAIN
-    .saturating_add(DRAIN_GRACE)
-    .saturating_add(HAND_OVER);
 
 /// The listeners of a node; each resolves when it has ended.
 struct Listeners {

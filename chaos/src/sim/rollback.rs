@@ -115,6 +115,8 @@ fn leadership(replica: &PartitionHandle) -> Option<u64> {
 /// Has some entries, which change no row, acknowledged in every partition of the first hub.
 fn write(world: &mut World, leaders: &[NodeId], random: &mut Random) -> anyhow::Result<()> {
     let nobody = Identity::device(DeviceId::parse("nobody")?);
+    // Equal commands in equal terms would make the two histories one.
+    let epoch = ConnectionEpoch(world.history().time().now());
     for partition in (0..PARTITIONS).map(PartitionId) {
         let entries = random.between(2, MOST_ENTRIES);
         let (is_writing, is_written) = (
@@ -138,7 +140,7 @@ fn write(world: &mut World, leaders: &[NodeId], random: &mut Random) -> anyhow::
                 node.spawn(async move {
                     let command = Command::Detach(Detach {
                         identity,
-                        epoch: ConnectionEpoch(1),
+                        epoch,
                         why: DetachReason::GraceExpired,
                     });
                     for _ in 0..entries {

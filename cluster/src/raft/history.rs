@@ -25,6 +25,8 @@ pub(crate) struct History {
     marks: Vec<Mark>,
     /// The term of its vote, read after the marks: none of them was committed in a later one.
     term: u64,
+    /// The leader that it knows to be elected in that term.
+    leader: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -62,8 +64,12 @@ impl History {
                 }
             }
         }
-        let term = log.vote()?.map_or(0, |vote| vote.leader_id.term);
-        Ok(History { marks, term })
+        let (term, leader) = elected(log)?;
+        Ok(History {
+            marks,
+            term,
+            leader,
+        })
     }
 
     /// The index of an entry at which this history and the log cannot both be right. There is never one unless a voter
@@ -88,7 +94,10 @@ impl History {
                 return Ok(Some(mark.at.index));
             }
         }
-        Ok(None)
+        // Two leaders of one term never depose each other, even if one log only continues the other.
+        let (term, leader) = elected(log)?;
+        let is_rival = term == self.term && leader.zip(self.leader).is_some_and(|(a, b)| a != b);
+        Ok(is_rival.then(|| log.last_index().unwrap_or(0)))
     }
 
     /// The index of an entry that the leader of `term` must have and lacks: one that was committed before or in its
@@ -114,6 +123,14 @@ impl History {
         }
         Ok(None)
     }
+}
+
+/// The term of a replica's vote, and the leader of that term if it knows one.
+fn elected(log: &LogStore) -> io::Result<(u64, Option<u64>)> {
+    Ok(log.vote()?.map_or((0, None), |vote| {
+        let leader = vote.committed.then_some(vote.leader_id.voted_for);
+        (vote.leader_id.term, leader)
+    }))
 }
 
 /// Terms never fall along a log.
@@ -226,6 +243,17 @@ mod tests {
             let (a, b) = (logs.of(one).await, logs.of(other).await);
             assert_eq!(contradict(&a, &b), expected, "{one} against {other}");
         }
+    }
+
+    #[tokio::test]
+    async fn two_leaders_of_one_term_contradict_each_other_but_two_candidates_do_not() {
+        let mut logs = Logs::new();
+        let (mut one, mut other) = (logs.of("1 1a 2 |").await, logs.of("1 1a 2 2b |").await);
+        one.save_vote(&Vote::new_committed(2, 1)).await.unwrap();
+        other.save_vote(&Vote::new(2, 2)).await.unwrap();
+        assert!(!contradict(&one, &other));
+        other.save_vote(&Vote::new_committed(2, 2)).await.unwrap();
+        assert!(contradict(&one, &other));
     }
 
     #[tokio::test]

@@ -106,9 +106,12 @@ impl HubRescue {
         accepted: &BTreeSet<u16>,
     ) -> Result<HubRescue, HubAdminError> {
         let shared = cluster.shared();
-        HubRescue::plan(cluster, unit)
-            .await?
-            .check(lost, accepted)?;
+        let mut plan = HubRescue::plan(cluster, unit).await?;
+        // The rescue of another hub, or an interrupted one, may have retired them.
+        let retired = shared.meta_state().retired.clone();
+        let named = lost.iter().filter(|node| retired.contains(&NodeId(**node)));
+        plan.lost.extend(named);
+        plan.check(lost, accepted)?;
         for node in lost.iter().copied().map(NodeId) {
             let meta = shared.meta_state();
             if meta.nodes.contains_key(&node) {

@@ -13,8 +13,8 @@ use super::summary::restart_command;
 use super::{DevError, Manifest, process};
 use crate::instance;
 use crate::output::{Paint, note};
-use crate::run::LONGEST_STOP;
 use crate::signals::Signals;
+use crate::stop_timeouts::LONGEST_STOP;
 
 /// How long the nodes may take to become ready together.
 const READY_DEADLINE: Duration = Duration::from_secs(60);

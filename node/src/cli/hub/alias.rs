@@ -40,6 +40,9 @@ impl AliasArgs {
             Paint::stdout().good("removed"),
             one_line(&hub.name)
         );
+        if hub.name == alias.as_str() {
+            say!("That was its name. Its first alias is its name now: see `roost hub list`");
+        }
         Ok(())
     }
 }

@@ -61,11 +61,17 @@ impl RescueArgs {
         }
         let lost = Vec::from_iter(plan.lost.iter().map(u64::to_string)).join(",");
         if self.lost.is_empty() {
-            say!(
-                "Nothing has changed. If the nodes that are down are gone for good, add --lost {lost}"
-            );
+            match plan.lost.is_empty() {
+                true => say!(
+                    "Nothing has changed. The lost nodes are removed already: name them again with --lost IDS"
+                ),
+                false => say!(
+                    "Nothing has changed. If the nodes that are down are gone for good, add --lost {lost}"
+                ),
+            }
             return Ok(());
         }
+        let lost = Vec::from_iter(self.lost.iter().map(u64::to_string)).join(",");
         if !self.yes {
             let warning = format!(
                 "Switch the lost nodes ({lost}) off and wipe their disks: the cluster will never take them in again.\n\
@@ -94,7 +100,9 @@ fn inventory(plan: &HubRescue) -> Table {
     for partition in &plan.partitions {
         let lacks = match partition.node {
             None => "everything: there is no replica",
-            Some(_) if partition.is_complete => "what the lost nodes acknowledged last",
+            Some(_) if partition.is_complete => {
+                "all that the lost nodes acknowledged without this node, as while it was down"
+            }
             Some(_) => "anything: the replica was not complete",
         };
         table.row([

@@ -47,7 +47,9 @@ pub(super) async fn restore(
     let (mut backup, answer) = match (read, answer) {
         (Err(error), _) if is_own_fault => return Err(error.context(failed)),
         (read, answer) => {
-            let answer = answer.context(failed)?;
+            let answer = answer.context(
+                "the restore was not confirmed; `roost hub list` shows whether the hub is there",
+            )?;
             (read?, answer)
         }
     };

@@ -13,6 +13,10 @@ const PAGES: &[&str] = &["storage/model/src/limits.rs", "api/amqp/src/limits.rs"
 /// What needs no test at it and one past it, and why.
 const EXEMPT: &[(&str, &str)] = &[
     (
+        "MAX_INDEXED_PATHS",
+        "it caps the setting max_indexed_paths, which is tested; reaching it takes 4,096 index builds",
+    ),
+    (
         "METER_BLOCK_BYTES",
         "nothing is metered yet: there are no quotas",
     ),

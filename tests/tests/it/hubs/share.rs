@@ -1,6 +1,7 @@
 //! A hub's share of its cluster: the budget of its settings, the operator's ceilings, and its names.
 
 use rcgen::{BasicConstraints, CertificateParams, CustomExtension, IsCa, KeyPair};
+use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 
 use super::Site;
 
@@ -33,7 +34,7 @@ async fn hubs_have_budgets_ceilings_and_names_of_their_own() {
         }
         site.assert_refused(
             &format!("ca add a8 large.der --hub {hub}"),
-            "a hub may store 8388608",
+            &format!("a hub may store {MAX_HUB_SETTINGS_BYTES}"),
         );
     }
     site.roost("hub ceiling b.test retention.age=2h limits.max_identities=1");
