@@ -22,8 +22,9 @@ pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), Par
         // The reader of the backup has decoded it.
         PARTITION if tail[..] == partition_row::TAIL => Ok(()),
         PARTITION if tail[..] == membership::TAIL => membership::decode(value).map(drop),
-        PARTITION if tail.first() == lane::tail(Default::default()).first() => {
-            StoredLane::decode(value).map(drop)
+        PARTITION if tail.first() == Some(&lane::TAG) => StoredLane::decode(value).map(drop),
+        PARTITION if tail.first() == Some(&lane::DEAD_LETTER_TAG) => {
+            lane::decode_dead_letter(value).map(drop)
         }
         PARTITION => Mark::decode(tail, value).map(drop),
         SESSION => session::decode(value).map(drop),

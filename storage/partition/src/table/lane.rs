@@ -8,8 +8,8 @@ use super::rows::Rows;
 use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
-const TAG: u8 = 3;
-const DEAD_LETTER_TAG: u8 = 4;
+pub(crate) const TAG: u8 = 3;
+pub(crate) const DEAD_LETTER_TAG: u8 = 4;
 
 /// A lane as it was last saved.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]

@@ -77,6 +77,13 @@ DELETE /admin/hubs/{name}/move                                         O
 PUT    /admin/hubs/{name}/addresses/{ip}                               O
 DELETE /admin/hubs/{name}/addresses/{ip}                               O
 POST   /admin/hubs/{name}/addresses/{ip}/move                          O
+GET    /admin/backup/record                                            O
+POST   /admin/restore                                                  O
+GET    /admin/hubs/{name}/rescue                                       O
+POST   /admin/hubs/{name}/rescue                                       O
+GET    /admin/hubs/{name}/ceilings                                     O
+PATCH  /admin/hubs/{name}/ceilings                                     O
+DELETE /admin/hubs/{name}/aliases/{alias}                              O
 GET    /admin/addresses                                                O
 POST   /admin/addresses/spread                                         O
 GET    /admin/hub/certificate                                          O
