@@ -66,10 +66,20 @@ async fn two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
     hub.until_ready(4).await?;
     hub.until_ready(5).await?;
     let created: Value = serde_json::from_str(&run(&operator, &create).await?)?;
+    let lone = "hub create lone.test --partitions 1 --replication 1 --nodes 5";
+    run(&operator, lone).await?;
     hub.until_whole(1..=5).await?;
     assert_eq!(hubs(&operator).await?[0]["nodes"], json!([1, 2, 3]));
     let owner = created["connectionStrings"]["iothubowner"].as_str();
     Ok(owner.context("no connection string")?.to_owned())
+}
+
+/// Its only node was retired by the rescue of the second hub.
+async fn rescue_and_delete_the_lone_hub(hub: &Hub) -> anyhow::Result<()> {
+    let operator = hub.cluster_operator(1);
+    let rescue = "hub rescue lone.test --lost 5 --accept-loss 0 --yes";
+    run(&operator, rescue).await?;
+    run(&operator, "hub delete lone.test --yes").await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,6 +120,7 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
     refuses(&operator, &format!("{rescue} --lost 4,5"), "not confirmed").await?;
     assert!(run(&operator, &rescue).await?.contains("--lost 4,5"));
     run(&operator, &format!("{rescue} --lost 4,5 --yes")).await?;
+    rescue_and_delete_the_lone_hub(&hub).await?;
     hub.until_whole(1..=3).await?;
     hub.send_from(&pump, 2, b"rescued").await?;
     let mut events = bodies(&second, 2).await?;
