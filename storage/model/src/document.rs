@@ -6,6 +6,7 @@
 //! A new kind is a type that implements [`Document`], and a line in the table at the end of this file.
 
 mod ceilings;
+mod files;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 
 pub use self::ceilings::Ceilings;
+pub use self::files::FileStoreSettings;
 use crate::codec::{self, CodecError, Version};
 use crate::etag::ETag;
 use crate::level::Level;
@@ -133,4 +135,5 @@ macro_rules! kinds {
 
 kinds! {
     Ceilings "ceilings" since Level::DOCUMENTS;
+    FileStoreSettings "settings of files" since Level::DOCUMENTS;
 }

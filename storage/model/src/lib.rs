@@ -14,6 +14,7 @@
 //! | [`twin`] | tags, desired and reported properties: documents, patches, their encoding and JSON |
 //! | [`permission`], [`policy`] | shared access policies |
 //! | [`queue`] | cloud-to-device messages: their life, dead letters and feedback |
+//! | [`mod@file`] | uploads, files and their notifications |
 //! | [`x509`], [`grant`] | client certificates, the authorities behind them, and a session's authorization |
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
@@ -38,6 +39,7 @@ pub mod error_code;
 pub mod etag;
 pub mod event;
 pub mod exact;
+pub mod file;
 pub mod grant;
 pub mod id;
 pub mod identity;

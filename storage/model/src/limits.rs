@@ -190,6 +190,11 @@ pub const MAX_SET_ASIDE: usize = 50;
 /// The reason for which an endpoint has failed or refused a message; more is cut off.
 pub const MAX_FAILURE_REASON_CHARS: usize = 400;
 
+/// Characters of a file's name, with the id of its device. Source: Azure Storage, "Naming and referencing blobs".
+pub const MAX_FILE_NAME_CHARS: usize = 1024;
+/// Bytes of a file's content type, encoding and metadata together.
+pub const MAX_FILE_HEADER_BYTES: usize = 8 * 1024;
+
 /// A limit that can't be kept.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{name} must be from {min} to {max}, not {value}")]

@@ -3,12 +3,14 @@
 //! ```text
 //!  rows     the chunks of an export without events and indexes: the partition at one entry of its log
 //!  events   pages of whole batches, laid out as the rows of a chunk, up to where the stream ended at that entry
+//!  files    the bytes of the files that the rows name; the caller reads and stores these
 //! ```
 //!
 //! Retention goes on while events are read. When a page begins later than the one before it ended, everything older
 //! has been dropped at the hub, and is dropped from what is restored.
 
 mod check;
+mod files;
 
 use std::ops::Range;
 
@@ -16,6 +18,7 @@ use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore, TableId};
 use roost_model::{DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Twin};
 
+pub use self::files::BackupFiles;
 use crate::chunk::{self, Content, Sequence};
 use crate::error::{PartitionError, SnapshotError};
 use crate::table::mark::{self, Mark};
@@ -34,6 +37,7 @@ pub struct PartitionBackup {
     /// The numbers of the events that have come in one run, and how many events these are.
     run: Range<SequenceNumber>,
     events: u64,
+    files: BackupFiles,
 }
 
 /// A stored row, as a backup holds it.
@@ -67,6 +71,7 @@ impl PartitionBackup {
             row: PartitionRow::new(partition),
             run: SequenceNumber::FIRST..SequenceNumber::FIRST,
             events: 0,
+            files: BackupFiles::default(),
         }
     }
 
@@ -87,6 +92,9 @@ impl PartitionBackup {
             Content::End { .. } => return Err(SnapshotError::CountMismatch.into()),
         };
         self.rows += rows.len() as u64;
+        for row in rows.iter().filter(|row| row.table == PARTITION) {
+            self.files.note_row(&row.tail, &row.value)?;
+        }
         let is_own =
             |row: &&BackupRow| row.table == PARTITION && row.tail[..] == partition_row::TAIL;
         if let Some(own) = rows.iter().find(is_own) {
@@ -135,6 +143,16 @@ impl PartitionBackup {
         self.run.end..self.row.next
     }
 
+    /// The files whose bytes belong to the rows.
+    pub fn files(&self) -> &BackupFiles {
+        &self.files
+    }
+
+    /// As [`PartitionBackup::files`], to note those that have come.
+    pub fn files_mut(&mut self) -> &mut BackupFiles {
+        &mut self.files
+    }
+
     /// About how many bytes of events the partition had.
     pub fn event_bytes(&self) -> u64 {
         self.row
@@ -154,13 +172,14 @@ impl PartitionBackup {
     }
 
     /// Lets the stream of a group to which all rows were [written](BackupRow::write_all) begin with the events that
-    /// are there. The group can be opened after a [fork](crate::fork).
+    /// are there, and drops the files whose bytes have not come. The group can be opened after a [fork](crate::fork).
     ///
     /// # Errors
     /// Rows are missing; a database error.
     pub fn finish_restore(&self, store: &StateStore, group: GroupId) -> Result<(), PartitionError> {
         self.require_all_rows()?;
         let rows = Rows::current(store, group)?;
+        self.files.drop_missing(&rows)?;
         let mut row = self.row;
         if self.missing_events().is_empty() {
             row.begin = self.run.start;

@@ -8,8 +8,9 @@ use roost_model::{CodecError, Level, Timestamp, codec};
 use crate::hub_events::HubEvents;
 use crate::op::{
     self, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint, DeleteIdentity,
-    DeleteLane, Detach, PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SaveLane,
-    SaveLaneDeadLetters, SetCheckpoint, Subscribe, TrimEvents, UpdateIdentity, UpdateTwin,
+    DeleteLane, Detach, FileCommand, PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin,
+    SaveLane, SaveLaneDeadLetters, SetCheckpoint, Subscribe, TrimEvents, UpdateIdentity,
+    UpdateTwin,
 };
 
 /// One entry's commands, and the moment at which the leader proposed them.
@@ -66,6 +67,8 @@ pub enum Command {
     DeleteLane(DeleteLane),
     /// Adds and removes dead letters of an endpoint.
     SaveLaneDeadLetters(Box<SaveLaneDeadLetters>),
+    /// Changes uploads, files or their notifications.
+    FileCommand(Box<FileCommand>),
 }
 
 impl Envelope {
@@ -129,7 +132,7 @@ impl Command {
             | Self::BuildIndex(_)
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
-            Self::SaveLaneDeadLetters(_) => Level::DOCUMENTS,
+            Self::SaveLaneDeadLetters(_) | Self::FileCommand(_) => Level::DOCUMENTS,
         }
     }
 
@@ -145,6 +148,7 @@ impl Command {
                 Self::PutIdentity(op) => op.size_hint(),
                 Self::SaveLane(op) => op.size_hint(),
                 Self::SaveLaneDeadLetters(op) => op.size_hint(),
+                Self::FileCommand(op) => op.size_hint(),
                 Self::ReportTwin(op) => op.patch.encoded_len(),
                 Self::Queue(QueueCommand::Enqueue(op)) => op.content_len(),
                 _ => 0,
@@ -182,6 +186,7 @@ from_operation! {
     SaveLane in Box,
     SaveLaneDeadLetters in Box,
     DeleteLane,
+    FileCommand in Box,
 }
 
 macro_rules! from_queue_operation {

@@ -1,5 +1,5 @@
-//! The replicated state machine of one partition: registry, sessions, event stream, checkpoints, and
-//! the queues of cloud-to-device messages.
+//! The replicated state machine of one partition: registry, sessions, event stream, checkpoints, the
+//! queues of cloud-to-device messages, and the names of files.
 //!
 //! Committed log entries go in through [`Partition::apply`], in order; the result is an [`Outcome`] for each
 //! command. Applying is synchronous and deterministic: no clock, no randomness, no order that a hash map
@@ -33,6 +33,7 @@ mod desired_change_buffer;
 mod digest;
 mod error;
 mod export;
+mod file_rows;
 mod flusher;
 mod fork;
 mod hub_events;
@@ -65,7 +66,7 @@ mod will;
 #[cfg(test)]
 mod tests;
 
-pub use backup::{BackupCounts, BackupRow, PartitionBackup};
+pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup};
 pub use command::{Command, Envelope};
 pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
@@ -76,14 +77,15 @@ pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
 pub use op::{
-    AppendEvents, Appended, Attach, Attached, BuildIndex, CreateIdentity, DeleteCheckpoint,
-    DeleteDeadLetters, DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EdgeKeys,
-    EnqueueMessage, Enqueued, Hold, ImportedTwin, IndexStep, LockFeedback, LockMessages, Locked,
-    NewIdentity, PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome,
-    RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane,
-    SaveLaneDeadLetters, SetCheckpoint, SettleFeedback, SettleMessage, Subscribe, Subscribed,
-    SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
-    WhichKey,
+    AppendEvents, Appended, Attach, Attached, BuildIndex, CommitFile, CreateIdentity,
+    DeleteCheckpoint, DeleteDeadLetters, DeleteFile, DeleteIdentity, DeleteLane, Deleted, Detach,
+    Detached, EdgeKeys, EnqueueMessage, Enqueued, ExpireUploads, FileCommand, FileOutcome,
+    FinishUpload, Hold, ImportedTwin, IndexStep, LockFeedback, LockFileNotification, LockMessages,
+    Locked, MarkFileCopied, NewIdentity, NotificationLimits, PurgeQueue, Purged, PutIdentity,
+    PutMode, QueueCommand, QueueOutcome, RegenerateKeys, RegistryLimits, Renew, Renewed,
+    ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SettleFeedback,
+    SettleFileNotification, SettleMessage, StartUpload, Subscribe, Subscribed, SweepQueues, Swept,
+    TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;
@@ -93,8 +95,8 @@ pub use query::{
 };
 pub use queue_limits::QueueLimits;
 pub use reader::{
-    DeadLetterView, EventBounds, QueueStatistics, Reader, RegistryRow, RegistryView, Statistics,
-    WaitingMessage,
+    DeadLetterView, EventBounds, FileMarks, QueueStatistics, Reader, RegistryRow, RegistryView,
+    Statistics, WaitingMessage,
 };
 pub use rejection::{AppendRejection, Rejection};
 #[expect(deprecated, reason = "released names stay available")]

@@ -11,6 +11,7 @@ mod delete_checkpoint;
 mod delete_identity;
 mod detach;
 mod edge;
+mod file;
 mod imported_twin;
 mod put_identity;
 mod queue;
@@ -34,6 +35,10 @@ pub use delete_identity::{DeleteIdentity, Deleted};
 pub use detach::{Detach, Detached};
 pub use edge::EdgeKeys;
 pub(crate) use edge::is_own_module;
+pub use file::{
+    CommitFile, DeleteFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload,
+    LockFileNotification, MarkFileCopied, NotificationLimits, SettleFileNotification, StartUpload,
+};
 pub use imported_twin::ImportedTwin;
 pub(crate) use put_identity::IdentityPut;
 pub use put_identity::{PutIdentity, PutMode};

@@ -3,8 +3,8 @@
 use roost_model::IdentityRecord;
 
 use crate::op::{
-    Appended, Attached, Deleted, Detached, IndexStep, QueueOutcome, Renewed, Subscribed, Trimmed,
-    TwinUpdated, Updated,
+    Appended, Attached, Deleted, Detached, FileOutcome, IndexStep, QueueOutcome, Renewed,
+    Subscribed, Trimmed, TwinUpdated, Updated,
 };
 use crate::rejection::Rejection;
 use crate::table::checkpoint::Checkpoint;
@@ -48,6 +48,8 @@ pub enum Outcome {
     Renewed(Renewed),
     /// Of `SaveLane`, `SaveLaneDeadLetters` and `DeleteLane`.
     LaneSaved,
+    /// Of `FileCommand`.
+    File(FileOutcome),
     /// The command was refused and changed nothing.
     Rejected(Rejection),
     /// The entry had been applied before.

@@ -7,6 +7,7 @@ mod backup;
 mod checkpoints;
 mod events;
 mod feedback;
+mod files;
 mod identities;
 mod imports;
 mod lanes;
@@ -16,6 +17,7 @@ mod sessions;
 mod twins;
 
 pub use events::EventBounds;
+pub use files::FileMarks;
 pub use identities::Statistics;
 pub use queues::{DeadLetterView, QueueStatistics, WaitingMessage};
 pub use registry_view::{RegistryRow, RegistryView};

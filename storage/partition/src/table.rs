@@ -9,6 +9,7 @@
 //!                 2, sequence number u64 BE     Mark
 //!                 3, lane u64 BE                StoredLane
 //!                 4, lane, sequence, u64 BE     SetAside: a dead letter of a route
+//!                 5, see [`mod@file`]           uploads, files, file notifications
 //!  0  partition   (no copy, no tail)            pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
@@ -31,6 +32,7 @@
 pub(crate) mod checkpoint;
 pub(crate) mod event;
 pub(crate) mod feedback;
+pub(crate) mod file;
 pub(crate) mod identity;
 pub(crate) mod lane;
 pub(crate) mod mark;

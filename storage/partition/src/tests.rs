@@ -6,6 +6,7 @@ mod checkpoints;
 mod edge;
 mod events;
 mod feedback;
+mod files;
 mod history;
 mod hub_events;
 mod index_waiters;

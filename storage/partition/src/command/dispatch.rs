@@ -42,6 +42,7 @@ impl Command {
             Self::SaveLane(op) => op.apply(context).map(|()| Outcome::LaneSaved),
             Self::SaveLaneDeadLetters(op) => op.apply(context).map(|()| Outcome::LaneSaved),
             Self::DeleteLane(op) => op.apply(context).map(|()| Outcome::LaneSaved),
+            Self::FileCommand(op) => op.apply(context).map(Outcome::File),
             Self::BuildIndex(op) => op.apply(context).map(Outcome::IndexStep),
         };
         match outcome {

@@ -1,0 +1,101 @@
+//! The section `files` of a hub's settings.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+use super::{Document, DocumentKind, InvalidDocument};
+use crate::byte_size::ByteSize;
+use crate::duration;
+
+const MINUTE: u64 = 60;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+
+/// The limits of a hub's files, and what becomes of them. Times and counts have IoT Hub's defaults and ranges.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+#[serde(default, deny_unknown_fields)]
+pub struct FileStoreSettings {
+    pub max_file_size: ByteSize,
+    /// Of the files that the nodes hold. Each replica takes its partition's share.
+    pub max_total_size: ByteSize,
+    /// Files are deleted this long after their commit; zero keeps them.
+    #[serde(with = "duration")]
+    pub max_age: Duration,
+    /// Unfinished ones.
+    pub max_uploads_per_device: u32,
+    /// How long an upload's token is valid.
+    #[serde(with = "duration")]
+    pub upload_ttl: Duration,
+    pub notifications: bool,
+    #[serde(with = "duration")]
+    pub notification_ttl: Duration,
+    #[serde(with = "duration")]
+    pub notification_lock: Duration,
+    pub max_notification_deliveries: u8,
+    /// The name of the endpoint whose object store gets devices' files; empty for none.
+    pub object_store: String,
+}
+
+impl Default for FileStoreSettings {
+    fn default() -> Self {
+        Self {
+            max_file_size: ByteSize::gibibytes(10),
+            max_total_size: ByteSize::gibibytes(100),
+            max_age: Duration::ZERO,
+            max_uploads_per_device: 10,
+            upload_ttl: Duration::from_secs(HOUR),
+            notifications: true,
+            notification_ttl: Duration::from_secs(HOUR),
+            notification_lock: Duration::from_secs(MINUTE),
+            max_notification_deliveries: 10,
+            object_store: String::new(),
+        }
+    }
+}
+
+impl Document for FileStoreSettings {
+    const KIND: DocumentKind = DocumentKind::FileStoreSettings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        let deliveries = self.max_notification_deliveries.into();
+        let ranges = [
+            (
+                "max_uploads_per_device",
+                self.max_uploads_per_device.into(),
+                0..=1000,
+                "0 to 1000",
+            ),
+            ("upload_ttl", self.upload_ttl.as_secs(), 1..=DAY, "1s to 1d"),
+            (
+                "notification_ttl",
+                self.notification_ttl.as_secs(),
+                1..=2 * DAY,
+                "1s to 2d",
+            ),
+            (
+                "notification_lock",
+                self.notification_lock.as_secs(),
+                1..=5 * MINUTE,
+                "1s to 5m",
+            ),
+            (
+                "max_notification_deliveries",
+                deliveries,
+                1..=100,
+                "1 to 100",
+            ),
+        ];
+        match ranges
+            .iter()
+            .find(|(_, value, range, _)| !range.contains(value))
+        {
+            Some((name, _, _, range)) => Err(InvalidDocument::Content(format!(
+                "files.{name} must be {range}"
+            ))),
+            None => Ok(()),
+        }
+    }
+}

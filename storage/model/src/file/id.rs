@@ -1,0 +1,160 @@
+//! The ids of uploads and of their contents, and the token with which a device writes.
+
+use std::fmt;
+use std::str::FromStr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bincode::{Decode, Encode};
+use thiserror::Error;
+
+use crate::id::PartitionId;
+
+/// The id of an upload: random, so that no restored or recreated hub gives it again. Written as 32 hex digits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct UploadId([u8; 16]);
+
+/// Names bytes that never change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct FileContent {
+    pub upload: UploadId,
+    /// The SHA-256 of the stored list of its blocks.
+    pub manifest: [u8; 32],
+    /// In bytes.
+    pub size: u64,
+}
+
+/// The `sig` of an upload's URL, in base64url. It names the upload, so clients may re-encode the path as they like.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct UploadToken {
+    pub partition: PartitionId,
+    pub upload: UploadId,
+    /// The id stands in logs and in the names of folders; this does not.
+    pub secret: [u8; 16],
+}
+
+/// A text is not the id or the token of an upload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[error("the hub has issued no upload with this id or token")]
+pub struct InvalidUploadId;
+
+impl UploadId {
+    pub const fn from_bytes(bytes: [u8; 16]) -> Self {
+        Self(bytes)
+    }
+
+    pub const fn as_bytes(&self) -> &[u8; 16] {
+        &self.0
+    }
+}
+
+impl fmt::Display for UploadId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:032x}", u128::from_be_bytes(self.0))
+    }
+}
+
+impl fmt::Debug for UploadId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "UploadId({self})")
+    }
+}
+
+impl FromStr for UploadId {
+    type Err = InvalidUploadId;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_hex = text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_hex);
+        Ok(Self(number.ok_or(InvalidUploadId)?.to_be_bytes()))
+    }
+}
+
+impl FileContent {
+    /// The length of [`FileContent::to_bytes`].
+    pub const LEN: usize = 56;
+
+    /// Upload, manifest and size (big-endian), one after the other.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        [&self.upload.0[..], &self.manifest, &self.size.to_be_bytes()].concat()
+    }
+
+    /// Reads what [`FileContent::to_bytes`] wrote.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (upload, rest) = bytes.split_first_chunk()?;
+        let (manifest, size) = rest.split_first_chunk()?;
+        Some(Self {
+            upload: UploadId(*upload),
+            manifest: *manifest,
+            size: u64::from_be_bytes(size.try_into().ok()?),
+        })
+    }
+}
+
+impl UploadToken {
+    /// Compares the secret in constant time.
+    pub fn has_secret(&self, secret: &[u8; 16]) -> bool {
+        let pairs = self.secret.iter().zip(secret);
+        pairs.fold(0, |differences, (a, b)| differences | (a ^ b)) == 0
+    }
+}
+
+impl fmt::Display for UploadToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let partition = self.partition.get().to_be_bytes();
+        let bytes = [&partition[..], &self.upload.0, &self.secret].concat();
+        f.write_str(&URL_SAFE_NO_PAD.encode(bytes))
+    }
+}
+
+/// Leaves out the secret.
+impl fmt::Debug for UploadToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "UploadToken({})", self.upload)
+    }
+}
+
+impl FromStr for UploadToken {
+    type Err = InvalidUploadId;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| InvalidUploadId)?;
+        let (partition, rest) = bytes.split_first_chunk().ok_or(InvalidUploadId)?;
+        let (upload, secret) = rest.split_first_chunk().ok_or(InvalidUploadId)?;
+        Ok(Self {
+            partition: PartitionId(u16::from_be_bytes(*partition)),
+            upload: UploadId(*upload),
+            secret: secret.try_into().map_err(|_| InvalidUploadId)?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_contents_and_tokens_read_back_and_nothing_else_does() {
+        let upload = UploadId::from_bytes([0x0f; 16]);
+        assert_eq!(upload.to_string().parse(), Ok(upload));
+        for text in ["", "f", &format!("+{}", "0".repeat(31)), &"0".repeat(33)] {
+            assert_eq!(text.parse::<UploadId>(), Err(InvalidUploadId));
+        }
+        let content = FileContent {
+            upload,
+            manifest: [2; 32],
+            size: 3,
+        };
+        assert_eq!(content.to_bytes().len(), FileContent::LEN);
+        assert_eq!(FileContent::from_bytes(&content.to_bytes()), Some(content));
+        assert_eq!(FileContent::from_bytes(&content.to_bytes()[1..]), None);
+        let token = UploadToken {
+            partition: PartitionId(300),
+            upload,
+            secret: [0xff; 16],
+        };
+        assert_eq!(token.to_string().parse(), Ok(token));
+        assert!(token.to_string()[4..].parse::<UploadToken>().is_err());
+        assert!(token.has_secret(&[0xff; 16]) && !token.has_secret(&[0xfe; 16]));
+    }
+}

@@ -1,0 +1,56 @@
+//! Tells the back end that a device has uploaded a file.
+
+use bincode::{Decode, Encode};
+use serde_json::{Value, json};
+
+use super::{FileName, ObjectRef};
+use crate::id::{DeviceId, HubName};
+use crate::queue::Lock;
+use crate::time::Timestamp;
+
+/// A message of the hub's queue of file notifications.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct FileNotification {
+    pub device: DeviceId,
+    pub name: FileName,
+    /// For a file that is in an object store.
+    pub object: Option<ObjectRef>,
+    pub size: u64,
+    pub modified_at: Timestamp,
+    pub enqueued_at: Timestamp,
+    pub expires_at: Timestamp,
+    /// How often it was locked.
+    pub delivery_count: u8,
+    pub lock: Option<Lock>,
+}
+
+impl FileNotification {
+    /// The content type of its body.
+    pub const CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.filenotification.json";
+
+    /// Whether a receiver holds it.
+    pub fn is_locked(&self, at: Timestamp) -> bool {
+        self.lock.is_some_and(|lock| lock.is_valid(at))
+    }
+
+    /// Whether it is never delivered again.
+    pub fn is_spent(&self, at: Timestamp, max_deliveries: u8) -> bool {
+        !self.is_locked(at) && (self.expires_at <= at || self.delivery_count >= max_deliveries)
+    }
+
+    /// Its body.
+    pub fn to_json(&self, hub: &HubName) -> Value {
+        let (uri, name) = match &self.object {
+            Some(object) => (object.url.clone(), object.key.as_str()),
+            None => (self.name.url(hub), self.name.as_str()),
+        };
+        json!({
+            "deviceId": self.device.as_str(),
+            "blobUri": uri,
+            "blobName": name,
+            "lastUpdatedTime": self.modified_at.to_iso(),
+            "blobSizeInBytes": self.size,
+            "enqueuedTimeUtc": self.enqueued_at.to_iso(),
+        })
+    }
+}

@@ -1,0 +1,143 @@
+//! A committed file, and the conditions under which one is replaced.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::{FileContent, FileName, UploadId};
+use crate::etag::ETag;
+use crate::id::DeviceId;
+use crate::time::Timestamp;
+
+/// Stores take keys of 1,024 bytes; the rest is for the endpoint's prefix and a suffix.
+const MAX_KEY_BYTES: usize = 768;
+
+/// A file of a hub.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct StoredFile {
+    pub name: FileName,
+    pub content: FileContent,
+    /// Grows with every commit in the file's partition.
+    pub etag: ETag,
+    pub modified_at: Timestamp,
+    pub headers: FileHeaders,
+    /// The device that has uploaded it; none for a file of a back end.
+    pub device: Option<DeviceId>,
+    /// Its copy in an object store. Once there is one, the nodes drop their bytes.
+    pub object: Option<ObjectRef>,
+    /// The device has reported success, and the back end is notified when the object store has the file.
+    pub withholds_notification: bool,
+}
+
+/// What the writer has said about a file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct FileHeaders {
+    pub content_type: Option<String>,
+    pub content_encoding: Option<String>,
+    pub md5: Option<[u8; 16]>,
+    /// Known for files that a back end has stored.
+    pub sha256: Option<[u8; 32]>,
+    /// The headers `x-ms-meta-*`, without that prefix.
+    pub metadata: BTreeMap<String, String>,
+}
+
+/// An object in the store of one of the hub's endpoints.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ObjectRef {
+    pub endpoint: String,
+    /// Below the endpoint's own prefix.
+    pub key: String,
+    /// Without credentials.
+    pub url: String,
+}
+
+/// The condition of a commit or a deletion.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub enum FileCondition {
+    #[default]
+    None,
+    /// `If-None-Match: *`. A file of the same upload does not count: clients repeat a request whose answer was lost.
+    Absent,
+    /// `If-Match: *`.
+    Present,
+    /// `If-Match` with a tag.
+    Matches(ETag),
+}
+
+/// The sums over the files of a partition or a hub.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct FileTotals {
+    pub files: u64,
+    /// Of the files that the nodes hold, each counted once.
+    pub local_bytes: u64,
+    /// Of the files that are in an object store.
+    pub object_bytes: u64,
+    pub open_uploads: u64,
+    /// Devices' files that an object store would get.
+    pub uncopied_files: u64,
+    /// Those of them whose notification waits for the copy.
+    pub withheld_notifications: u64,
+    pub notifications: u64,
+}
+
+impl StoredFile {
+    /// The keys to try in an object store, in which nothing is ever replaced: the file's name if it can be a key, and
+    /// then one that no other content has, such as `cam-1/log-{id}.txt`.
+    pub fn object_keys(&self) -> (Option<String>, String) {
+        let segments = self.name.as_str().split('/').filter(|one| !one.is_empty());
+        let plain = Vec::from_iter(segments).join("/");
+        let is_extension = |text: &str| text.len() <= 16 && text.chars().all(char::is_alphanumeric);
+        let dot = plain
+            .rfind('.')
+            .filter(|dot| is_extension(&plain[dot + 1..]));
+        let (stem, extension) = plain.split_at(dot.unwrap_or(plain.len()));
+        let [a, b, c, d, ..] = self.content.manifest;
+        let unique = format!(
+            "{}-{}{:08x}{extension}",
+            &stem[..stem.floor_char_boundary(MAX_KEY_BYTES)],
+            self.content.upload,
+            u32::from_be_bytes([a, b, c, d]),
+        );
+        ((plain.len() <= MAX_KEY_BYTES).then_some(plain), unique)
+    }
+}
+
+impl FileHeaders {
+    /// The bytes of its texts.
+    pub fn size(&self) -> usize {
+        let texts = [&self.content_type, &self.content_encoding];
+        let metadata = self.metadata.iter().flat_map(|(name, value)| [name, value]);
+        texts
+            .into_iter()
+            .flatten()
+            .chain(metadata)
+            .map(String::len)
+            .sum()
+    }
+}
+
+impl FileCondition {
+    /// Whether `writer` may replace `current`.
+    pub fn allows(self, current: Option<&StoredFile>, writer: Option<UploadId>) -> bool {
+        match self {
+            Self::None => true,
+            Self::Absent => current.is_none_or(|file| Some(file.content.upload) == writer),
+            Self::Present => current.is_some(),
+            Self::Matches(etag) => current.is_some_and(|file| file.etag == etag),
+        }
+    }
+}
+
+impl std::iter::Sum for FileTotals {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self {
+            files: sum.files + one.files,
+            local_bytes: sum.local_bytes.saturating_add(one.local_bytes),
+            object_bytes: sum.object_bytes.saturating_add(one.object_bytes),
+            open_uploads: sum.open_uploads + one.open_uploads,
+            uncopied_files: sum.uncopied_files + one.uncopied_files,
+            withheld_notifications: sum.withheld_notifications + one.withheld_notifications,
+            notifications: sum.notifications + one.notifications,
+        })
+    }
+}

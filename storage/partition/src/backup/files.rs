@@ -1,0 +1,60 @@
+//! Keeps count of the files whose bytes a backup should hold.
+
+use std::collections::BTreeSet;
+
+use roost_model::file::{FileContent, FileName};
+
+use crate::error::PartitionError;
+use crate::file_rows::FileRows;
+use crate::table::PARTITION;
+use crate::table::file::{self, Kind};
+use crate::table::rows::Rows;
+use crate::transaction::Transaction;
+
+/// The files of one partition's rows. Those in an object store are not among them.
+#[derive(Debug, Default)]
+pub struct BackupFiles {
+    missing: BTreeSet<FileContent>,
+    received: u64,
+}
+
+impl BackupFiles {
+    /// The contents that have not come.
+    pub fn missing(&self) -> &BTreeSet<FileContent> {
+        &self.missing
+    }
+
+    /// The number of those that have.
+    pub fn received(&self) -> u64 {
+        self.received
+    }
+
+    /// Notes that all bytes of a content have come.
+    pub fn receive(&mut self, content: &FileContent) {
+        self.received += u64::from(self.missing.remove(content));
+    }
+
+    pub(super) fn note_row(&mut self, tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+        let local = file::file_in(tail, value)?.filter(|file| file.object.is_none());
+        self.missing.extend(local.map(|file| file.content));
+        Ok(())
+    }
+
+    /// Removes the rows of the missing files, so that no file is listed that cannot be read.
+    pub(super) fn drop_missing(&self, rows: &Rows) -> Result<(), PartitionError> {
+        for content in &self.missing {
+            let tail = Kind::Local.tail(content.upload.as_bytes());
+            let Some(name) = rows.get(PARTITION, &tail)? else {
+                continue;
+            };
+            let mut tx = Transaction::new(rows);
+            let mut files = FileRows::open(&mut tx)?;
+            if let Some(stored) = files.file(&file::decode::<FileName>(&name)?)? {
+                files.remove_file(&stored)?;
+            }
+            files.save();
+            rows.store.write(tx.into_batch())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,196 @@
+//! Changes the [rows of files](crate::table::file), and keeps their indexes and counters in step.
+
+use bincode::Decode;
+use roost_model::file::{FileName, FileNotification, StoredFile, Upload, UploadId, Uploader};
+
+use crate::error::PartitionError;
+use crate::table::PARTITION;
+use crate::table::file::{self, Counters, Kind};
+use crate::transaction::Transaction;
+
+/// The rows of files within one transaction. [`FileRows::save`] writes the counters.
+pub(crate) struct FileRows<'t, 'a> {
+    tx: &'t mut Transaction<'a>,
+    pub(crate) counters: Counters,
+}
+
+impl<'t, 'a> FileRows<'t, 'a> {
+    pub(crate) fn open(tx: &'t mut Transaction<'a>) -> Result<Self, PartitionError> {
+        let mut rows = Self {
+            tx,
+            counters: Counters::default(),
+        };
+        rows.counters = rows.get(&Kind::Counters.tail(&[]))?.unwrap_or_default();
+        Ok(rows)
+    }
+
+    pub(crate) fn save(self) {
+        let counters = file::encode(&self.counters);
+        self.tx.put(PARTITION, &Kind::Counters.tail(&[]), counters);
+    }
+
+    pub(crate) fn upload(&self, id: UploadId) -> Result<Option<Upload>, PartitionError> {
+        self.get(&Kind::Upload.tail(id.as_bytes()))
+    }
+
+    pub(crate) fn file(&self, name: &FileName) -> Result<Option<StoredFile>, PartitionError> {
+        self.get(&file::name_tail(name))
+    }
+
+    pub(crate) fn notification(
+        &self,
+        number: u64,
+    ) -> Result<Option<FileNotification>, PartitionError> {
+        self.get(&Kind::Notification.numbered(number))
+    }
+
+    /// The oldest notifications, with their numbers.
+    pub(crate) fn notifications(
+        &self,
+    ) -> impl Iterator<Item = Result<(u64, FileNotification), PartitionError>> + use<'_, 't, 'a>
+    {
+        let from = Kind::Notification.numbered(self.counters.first_notification);
+        let rows = self.tx.rows(PARTITION, &from, &Kind::Notification.end());
+        rows.map(|row| {
+            let (tail, value) = row?;
+            Ok((file::number_of(&tail)?, file::decode(&value)?))
+        })
+    }
+
+    /// The ids of a device's unfinished uploads.
+    pub(crate) fn uploads_of(&self, uploader: &Uploader) -> Result<Vec<UploadId>, PartitionError> {
+        let from = file::device_tail(uploader);
+        let rows = self.tx.rows(PARTITION, &from, &file::past_ids(&from));
+        rows.map(|row| file::id_of(&row?.0)).collect()
+    }
+
+    pub(crate) fn put_upload(&mut self, upload: &Upload) -> Result<(), PartitionError> {
+        if let Some(before) = self.upload(upload.id)? {
+            self.index_upload(&before, false);
+        }
+        self.index_upload(upload, true);
+        Ok(())
+    }
+
+    pub(crate) fn remove_upload(&mut self, upload: &Upload) {
+        self.index_upload(upload, false);
+    }
+
+    /// Adds or replaces a file. Whether its upload is finished must be stored before.
+    pub(crate) fn put_file(&mut self, stored: &StoredFile) -> Result<(), PartitionError> {
+        if let Some(before) = self.file(&stored.name)? {
+            self.index_file(&before, false)?;
+            let is_released = before.content != stored.content || before.object != stored.object;
+            self.counters.releases += u64::from(is_released);
+        }
+        self.counters.last_etag = self.counters.last_etag.max(stored.etag);
+        self.index_file(stored, true)
+    }
+
+    pub(crate) fn remove_file(&mut self, stored: &StoredFile) -> Result<(), PartitionError> {
+        self.counters.releases += 1;
+        self.index_file(stored, false)
+    }
+
+    /// Adds a notification at the end of the queue.
+    pub(crate) fn push_notification(&mut self, notification: &FileNotification) {
+        self.put_notification(self.counters.next_notification, notification);
+        self.counters.next_notification += 1;
+        self.counters.totals.notifications += 1;
+    }
+
+    pub(crate) fn put_notification(&mut self, number: u64, notification: &FileNotification) {
+        let tail = Kind::Notification.numbered(number);
+        self.tx.put(PARTITION, &tail, file::encode(notification));
+    }
+
+    /// Removes a notification that is there.
+    pub(crate) fn remove_notification(&mut self, number: u64) -> Result<(), PartitionError> {
+        self.tx
+            .delete(PARTITION, &Kind::Notification.numbered(number));
+        count(&mut self.counters.totals.notifications, 1, false);
+        if number == self.counters.first_notification {
+            let first = self.notifications().next().transpose()?;
+            let next = self.counters.next_notification;
+            self.counters.first_notification = first.map_or(next, |(number, _)| number);
+        }
+        Ok(())
+    }
+
+    fn index_upload(&mut self, upload: &Upload, is_added: bool) {
+        let id = upload.id.as_bytes();
+        self.set(&Kind::Upload.tail(id), file::encode(upload), is_added);
+        let expiry = file::expiry_tail(upload.expires_at, upload.id);
+        self.set(&expiry, file::encode(&()), is_added);
+        if upload.is_finished {
+            return;
+        }
+        count(&mut self.counters.totals.open_uploads, 1, is_added);
+        if let Some(uploader) = &upload.uploader {
+            let tail = [&file::device_tail(uploader)[..], id].concat();
+            self.set(&tail, file::encode(&()), is_added);
+        }
+    }
+
+    fn index_file(&mut self, stored: &StoredFile, is_added: bool) -> Result<(), PartitionError> {
+        let (name, content) = (file::encode(&stored.name), stored.content);
+        self.set(
+            &file::name_tail(&stored.name),
+            file::encode(stored),
+            is_added,
+        );
+        self.set(
+            &Kind::Commit.numbered(stored.etag.0),
+            name.clone(),
+            is_added,
+        );
+        let totals = &mut self.counters.totals;
+        count(&mut totals.files, 1, is_added);
+        let withheld = stored.withholds_notification.into();
+        count(&mut totals.withheld_notifications, withheld, is_added);
+        if stored.object.is_some() {
+            count(&mut totals.object_bytes, content.size, is_added);
+            return Ok(());
+        }
+        count(&mut totals.local_bytes, content.size, is_added);
+        self.set(
+            &Kind::Local.tail(content.upload.as_bytes()),
+            name.clone(),
+            is_added,
+        );
+        // An open upload may commit its blocks again, so its file stays on the nodes.
+        let uncopied = Kind::Uncopied.numbered(stored.etag.0);
+        let is_uncopied = match is_added {
+            true => {
+                let upload = self.upload(content.upload)?;
+                stored.device.is_some() && upload.is_none_or(|upload| upload.is_finished)
+            }
+            false => self.tx.get(PARTITION, &uncopied)?.is_some(),
+        };
+        if is_uncopied {
+            self.set(&uncopied, name, is_added);
+            count(&mut self.counters.totals.uncopied_files, 1, is_added);
+        }
+        Ok(())
+    }
+
+    fn get<T: Decode<()>>(&self, tail: &[u8]) -> Result<Option<T>, PartitionError> {
+        let value = self.tx.get(PARTITION, tail)?;
+        value.as_deref().map(file::decode).transpose()
+    }
+
+    fn set(&mut self, tail: &[u8], value: Vec<u8>, is_added: bool) {
+        match is_added {
+            true => self.tx.put(PARTITION, tail, value),
+            false => self.tx.delete(PARTITION, tail),
+        }
+    }
+}
+
+/// Saturates, because the counters of a backup may not fit its rows.
+fn count(counter: &mut u64, by: u64, is_added: bool) {
+    *counter = match is_added {
+        true => counter.saturating_add(by),
+        false => counter.saturating_sub(by),
+    };
+}

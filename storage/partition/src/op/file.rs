@@ -1,0 +1,131 @@
+//! The commands of file upload. The log holds names and digests; the bytes are on a majority before a commit is proposed.
+//!
+//! ```text
+//!  start ─► commit, any number of times ─► finish ─► copied to the object store ─► notification ─► lock ─► settle
+//!    └──────────────── expire ───────────────┘                  (if there is one)
+//! ```
+
+mod commit;
+mod copied;
+mod delete;
+mod expire;
+mod finish;
+mod notification;
+mod start;
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_model::file::{FileNotification, FileRefusal, StoredFile, Upload, Uploader};
+use roost_model::{Identity, LockToken, Status};
+
+pub use commit::CommitFile;
+pub use copied::MarkFileCopied;
+pub use delete::DeleteFile;
+pub use expire::ExpireUploads;
+pub use finish::FinishUpload;
+pub use notification::{LockFileNotification, SettleFileNotification};
+pub use start::StartUpload;
+
+use crate::context::{Context, Stop};
+use crate::error::PartitionError;
+
+/// A change to files. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum FileCommand {
+    Start(StartUpload),
+    Commit(CommitFile),
+    Finish(FinishUpload),
+    Expire(ExpireUploads),
+    Delete(DeleteFile),
+    MarkCopied(MarkFileCopied),
+    LockNotification(LockFileNotification),
+    SettleNotification(SettleFileNotification),
+}
+
+/// The result of a [`FileCommand`]. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum FileOutcome {
+    Done,
+    Started(Box<Upload>),
+    Committed(Box<StoredFile>),
+    Locked(LockToken, Box<FileNotification>),
+    Refused(FileRefusal),
+}
+
+/// The hub's settings for notifications, as the proposer knows them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct NotificationLimits {
+    pub ttl: Duration,
+    pub max_deliveries: u8,
+    /// In one partition; the oldest goes for a further one.
+    pub max_waiting: u64,
+}
+
+/// Why an operation has stopped. It has written nothing if it is refused.
+enum Halt {
+    Refused(FileRefusal),
+    Failed(PartitionError),
+}
+
+impl FileCommand {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Stop> {
+        let outcome = match self {
+            Self::Start(op) => op.apply(context),
+            Self::Commit(op) => op.apply(context),
+            Self::Finish(op) => op.apply(context),
+            Self::Expire(op) => op.apply(context),
+            Self::Delete(op) => op.apply(context),
+            Self::MarkCopied(op) => op.apply(context),
+            Self::LockNotification(op) => op.apply(context),
+            Self::SettleNotification(op) => op.apply(context),
+        };
+        match outcome {
+            Ok(outcome) => Ok(outcome),
+            Err(Halt::Refused(refusal)) => Ok(FileOutcome::Refused(refusal)),
+            Err(Halt::Failed(error)) => Err(Stop::Failed(error)),
+        }
+    }
+
+    /// Whether applying it twice gives the same rows and outcome as applying it once.
+    pub fn is_idempotent(&self) -> bool {
+        matches!(self, Self::Start(_) | Self::Commit(_) | Self::Finish(_))
+    }
+
+    pub(crate) fn size_hint(&self) -> usize {
+        match self {
+            Self::Start(op) => op.name.as_str().len(),
+            Self::Commit(op) => op.headers.size(),
+            Self::Expire(op) => op.uploads.len() * 16,
+            Self::Delete(op) => op.name.as_str().len(),
+            Self::MarkCopied(op) => op.name.as_str().len() * 5,
+            _ => 0,
+        }
+    }
+}
+
+/// Refuses the upload of a device that has been deleted or disabled since its start.
+fn check_uploader(context: &Context<'_>, uploader: &Uploader) -> Result<(), Halt> {
+    let record = context.identity(&Identity::device(uploader.device.clone()))?;
+    match record.filter(|record| record.generation == uploader.generation) {
+        None => Err(FileRefusal::DeviceNotFound.into()),
+        Some(record) if record.status == Status::Disabled => {
+            Err(FileRefusal::DeviceDisabled.into())
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+impl From<FileRefusal> for Halt {
+    fn from(refusal: FileRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<PartitionError> for Halt {
+    fn from(error: PartitionError) -> Self {
+        Self::Failed(error)
+    }
+}

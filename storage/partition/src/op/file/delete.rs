@@ -1,0 +1,28 @@
+//! Removes a file from the hub.
+
+use bincode::{Decode, Encode};
+use roost_model::file::{FileCondition, FileName, FileRefusal};
+
+use super::{FileOutcome, Halt};
+use crate::context::Context;
+use crate::file_rows::FileRows;
+
+/// Its copy in an object store stays there.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct DeleteFile {
+    pub name: FileName,
+    pub condition: FileCondition,
+}
+
+impl DeleteFile {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+        let mut rows = FileRows::open(&mut context.tx)?;
+        let file = rows.file(&self.name)?.ok_or(FileRefusal::NotFound)?;
+        if !self.condition.allows(Some(&file), None) {
+            return Err(FileRefusal::ConditionNotMet.into());
+        }
+        rows.remove_file(&file)?;
+        rows.save();
+        Ok(FileOutcome::Done)
+    }
+}

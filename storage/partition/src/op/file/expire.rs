@@ -1,0 +1,44 @@
+//! Forgets uploads and notifications whose time is over.
+
+use bincode::{Decode, Encode};
+use roost_model::file::UploadId;
+
+use super::notification::drop_spent;
+use super::{FileOutcome, Halt};
+use crate::context::Context;
+use crate::file_rows::FileRows;
+
+/// Never refused. An upload that has not expired stays.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ExpireUploads {
+    pub uploads: Vec<UploadId>,
+    /// Whether these are uploads of a back end that has failed, and go before their time.
+    pub is_abort: bool,
+    /// Of a notification.
+    pub max_deliveries: u8,
+}
+
+impl ExpireUploads {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+        let mut rows = FileRows::open(&mut context.tx)?;
+        for id in self.uploads {
+            let found = rows.upload(id)?;
+            let Some(upload) = found.filter(|one| self.is_abort || one.expires_at <= context.at)
+            else {
+                continue;
+            };
+            rows.remove_upload(&upload);
+            if upload.is_finished {
+                continue;
+            }
+            match rows.file(&upload.name)? {
+                // From now on an object store may get it.
+                Some(file) if file.content.upload == id => rows.put_file(&file)?,
+                _ => rows.counters.releases += 1,
+            }
+        }
+        drop_spent(&mut rows, context.at, self.max_deliveries)?;
+        rows.save();
+        Ok(FileOutcome::Done)
+    }
+}

@@ -1,0 +1,76 @@
+//! Takes a device's report on its upload.
+
+use bincode::{Decode, Encode};
+use roost_model::DeviceId;
+use roost_model::file::{FileHeaders, FileRefusal, StoredFile, UploadId};
+
+use super::notification::notify;
+use super::{FileOutcome, Halt, NotificationLimits};
+use crate::context::Context;
+use crate::file_rows::FileRows;
+
+/// Ends an upload. What it has committed stays, whether the device reports success or not. A second report changes
+/// nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct FinishUpload {
+    pub upload: UploadId,
+    pub device: DeviceId,
+    pub is_success: bool,
+    /// None if the hub has notifications turned off.
+    pub notifications: Option<NotificationLimits>,
+    /// Whether the notification waits until an object store has the file.
+    pub awaits_copy: bool,
+}
+
+impl FinishUpload {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+        let mut rows = FileRows::open(&mut context.tx)?;
+        let found = rows.upload(self.upload)?.filter(|upload| {
+            let uploader = upload.uploader.as_ref();
+            uploader.is_some_and(|uploader| uploader.device == self.device)
+        });
+        let mut upload = found.ok_or(FileRefusal::UnknownUpload)?;
+        if upload.is_finished {
+            return Ok(FileOutcome::Done);
+        }
+        if context.at >= upload.expires_at {
+            return Err(FileRefusal::Expired.into());
+        }
+        if self.is_success && upload.content.is_none() {
+            return Err(FileRefusal::NothingWritten.into());
+        }
+        upload.is_finished = true;
+        rows.put_upload(&upload)?;
+
+        let limits = self.notifications.filter(|_| self.is_success);
+        let file = rows.file(&upload.name)?;
+        match file.filter(|file| file.content.upload == upload.id) {
+            Some(mut file) => {
+                file.withholds_notification = limits.is_some() && self.awaits_copy;
+                rows.put_file(&file)?;
+                if let Some(limits) = limits.filter(|_| !self.awaits_copy) {
+                    notify(&mut rows, &file, context.at, limits)?;
+                }
+            }
+            // It has failed, or its file was replaced or deleted since.
+            None => {
+                rows.counters.releases += 1;
+                if let Some((limits, content)) = limits.zip(upload.content) {
+                    let former = StoredFile {
+                        name: upload.name,
+                        content,
+                        etag: Default::default(),
+                        modified_at: context.at,
+                        headers: FileHeaders::default(),
+                        device: Some(self.device),
+                        object: None,
+                        withholds_notification: false,
+                    };
+                    notify(&mut rows, &former, context.at, limits)?;
+                }
+            }
+        }
+        rows.save();
+        Ok(FileOutcome::Done)
+    }
+}

@@ -1,0 +1,69 @@
+//! Opens an upload.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_model::file::{FileName, FileRefusal, Upload, UploadId, Uploader};
+use roost_model::{DeviceId, Identity};
+
+use super::{FileOutcome, Halt, check_uploader};
+use crate::context::Context;
+use crate::file_rows::FileRows;
+
+/// Refused for a device that is unknown, disabled, or has `max_open` unfinished uploads.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub struct StartUpload {
+    pub id: UploadId,
+    pub secret: [u8; 16],
+    pub name: FileName,
+    /// None for a back end.
+    pub device: Option<DeviceId>,
+    pub ttl: Duration,
+    pub max_open: u32,
+}
+
+impl StartUpload {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+        let uploader = self.device.map(|device| uploader(context, device));
+        let (uploader, at) = (uploader.transpose()?, context.at);
+        let mut rows = FileRows::open(&mut context.tx)?;
+        if let Some(repeated) = rows.upload(self.id)? {
+            return Ok(FileOutcome::Started(Box::new(repeated)));
+        }
+        if let Some(uploader) = &uploader {
+            let mut open = 0;
+            for id in rows.uploads_of(uploader)? {
+                open += u32::from(rows.upload(id)?.is_some_and(|one| at < one.expires_at));
+            }
+            if open >= self.max_open {
+                return Err(FileRefusal::TooManyUploads(open).into());
+            }
+        }
+        let upload = Upload {
+            id: self.id,
+            secret: self.secret,
+            name: self.name,
+            uploader,
+            expires_at: at.saturating_add(self.ttl),
+            content: None,
+            is_finished: false,
+        };
+        rows.put_upload(&upload)?;
+        rows.save();
+        Ok(FileOutcome::Started(Box::new(upload)))
+    }
+}
+
+fn uploader(context: &Context<'_>, device: DeviceId) -> Result<Uploader, Halt> {
+    let record = context.identity(&Identity::device(device.clone()))?;
+    let generation = record.ok_or(FileRefusal::DeviceNotFound)?.generation;
+    let uploader = Uploader { device, generation };
+    check_uploader(context, &uploader).map(|()| uploader)
+}
+
+/// Leaves out the secret.
+impl std::fmt::Debug for StartUpload {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "StartUpload({}, {})", self.id, self.name)
+    }
+}

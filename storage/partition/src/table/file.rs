@@ -1,0 +1,155 @@
+//! Rows of files, uploads and file notifications, under one tag of the partition's own table.
+//!
+//! ```text
+//! 5, 0                                          Counters
+//! 5, 1, upload id                               Upload
+//! 5, 2, device id, 0, generation, upload id     nothing: an unfinished upload of a device
+//! 5, 3, expiry, upload id                       nothing
+//! 5, 4, name                                    StoredFile
+//! 5, 5, entity tag                              name: files in the order of their commits
+//! 5, 6, upload id                               name: files whose bytes the nodes hold
+//! 5, 7, entity tag                              name: files that an object store would get
+//! 5, 8, number                                  FileNotification
+//! ```
+//!
+//! Numbers are u64, big-endian.
+
+use bincode::{Decode, Encode};
+use roost_model::file::{
+    FileName, FileNotification, FileTotals, StoredFile, Upload, UploadId, Uploader,
+};
+use roost_model::{ETag, Timestamp, codec};
+
+use crate::error::PartitionError;
+
+const VERSION: u8 = 1;
+pub(crate) const TAG: u8 = 5;
+/// Only so many of a partition's oldest notifications are locked or dropped at a time.
+pub(crate) const NOTIFICATION_WINDOW: usize = 1024;
+
+/// The second byte of a tail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Counters = 0,
+    Upload = 1,
+    OfDevice = 2,
+    Expiry = 3,
+    File = 4,
+    Commit = 5,
+    Local = 6,
+    Uncopied = 7,
+    Notification = 8,
+}
+
+/// The partition's sums and next numbers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Counters {
+    pub(crate) totals: FileTotals,
+    /// That of the newest commit.
+    pub(crate) last_etag: ETag,
+    /// Grows whenever bytes on the disks may have lost their last row.
+    pub(crate) releases: u64,
+    /// No notification has a lower number. Scans begin here, past the tombstones.
+    pub(crate) first_notification: u64,
+    pub(crate) next_notification: u64,
+}
+
+impl Kind {
+    pub(crate) fn tail(self, rest: &[u8]) -> Vec<u8> {
+        [&[TAG, self as u8], rest].concat()
+    }
+
+    pub(crate) fn numbered(self, number: u64) -> Vec<u8> {
+        self.tail(&number.to_be_bytes())
+    }
+
+    /// The first tail past all rows of this kind.
+    pub(crate) fn end(self) -> [u8; 2] {
+        [TAG, self as u8 + 1]
+    }
+}
+
+pub(crate) fn name_tail(name: &FileName) -> Vec<u8> {
+    Kind::File.tail(name.as_str().as_bytes())
+}
+
+/// The beginning of the tails of a device's unfinished uploads.
+pub(crate) fn device_tail(uploader: &Uploader) -> Vec<u8> {
+    let generation = uploader.generation.get().to_be_bytes();
+    Kind::OfDevice.tail(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
+}
+
+pub(crate) fn expiry_tail(at: Timestamp, upload: UploadId) -> Vec<u8> {
+    Kind::Expiry.tail(&[&at.0.to_be_bytes()[..], upload.as_bytes()].concat())
+}
+
+/// The first tail past all that begin with `tail` and end with an upload's id.
+pub(crate) fn past_ids(tail: &[u8]) -> Vec<u8> {
+    [tail, &[u8::MAX; 17]].concat()
+}
+
+/// The upload's id at the end of a tail.
+pub(crate) fn id_of(tail: &[u8]) -> Result<UploadId, PartitionError> {
+    let id = tail.last_chunk().copied().map(UploadId::from_bytes);
+    id.ok_or_else(|| PartitionError::row("partition", "a key without an upload"))
+}
+
+/// The number at the end of a tail.
+pub(crate) fn number_of(tail: &[u8]) -> Result<u64, PartitionError> {
+    let number = tail.last_chunk().copied().map(u64::from_be_bytes);
+    number.ok_or_else(|| PartitionError::row("partition", "a key without a number"))
+}
+
+pub(crate) fn encode(value: &impl Encode) -> Vec<u8> {
+    codec::encode(VERSION, value)
+}
+
+pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
+    codec::decode(VERSION, bytes)
+        .map(|(_, value)| value)
+        .map_err(|error| PartitionError::row("partition", error))
+}
+
+/// The file, if this is the row of one.
+pub(crate) fn file_in(tail: &[u8], value: &[u8]) -> Result<Option<StoredFile>, PartitionError> {
+    let is_file = tail.starts_with(&Kind::File.tail(&[]));
+    is_file.then(|| decode(value)).transpose()
+}
+
+/// Decodes a row of a backup, and checks what operations rely on.
+pub(crate) fn check(tail: &[u8], value: &[u8], highest: u64) -> Result<(), PartitionError> {
+    let is_name = |name: &FileName| FileName::parse(name.as_str()).is_ok();
+    let is_sound = match tail.get(1) {
+        Some(0) => {
+            let counters: Counters = decode(value)?;
+            let totals = counters.totals;
+            let counts = [
+                totals.files,
+                totals.local_bytes,
+                totals.object_bytes,
+                totals.open_uploads,
+                totals.uncopied_files,
+                totals.withheld_notifications,
+                totals.notifications,
+                counters.releases,
+                counters.next_notification,
+            ];
+            counts.iter().all(|count| *count <= highest)
+        }
+        Some(1) => {
+            let upload: Upload = decode(value)?;
+            is_name(&upload.name) && tail == Kind::Upload.tail(upload.id.as_bytes())
+        }
+        Some(2 | 3) => id_of(tail).is_ok(),
+        Some(4) => {
+            let file: StoredFile = decode(value)?;
+            is_name(&file.name) && tail == name_tail(&file.name)
+        }
+        Some(5..=7) => is_name(&decode(value)?) && number_of(tail).is_ok(),
+        Some(8) => is_name(&decode::<FileNotification>(value)?.name) && number_of(tail)? <= highest,
+        _ => false,
+    };
+    is_sound
+        .then_some(())
+        .ok_or_else(|| PartitionError::row("partition", "a row of files is malformed"))
+}
