@@ -18,9 +18,10 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 pub use self::record::{HubRecord, HubRecordReader, InvalidHubRecord};
+use crate::blocking;
 use crate::hub::Hub;
-use crate::rpc::{Lane, Stream};
-use crate::{blocking, message_kinds};
+use crate::net::message_kinds;
+use crate::net::rpc::{Lane, Stream};
 
 const VERSION: u8 = 1;
 /// For a replica to learn that it is up to date.

@@ -19,25 +19,26 @@ use roost_model::{Incarnation, NodeId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::blocking;
 use crate::clock::Clock;
 use crate::config::{ClusterSettings, StorageConfig};
-use crate::confirm::Confirmer;
-use crate::hosted_unit::HostedUnit;
+use crate::control::{
+    addresses, bootstrap, clock_sync, divergence, failover, hosting, maintenance, membership, moves,
+};
 use crate::ids::{FIRST_UNIT, META_GROUP};
 use crate::inbound::Inbound;
 use crate::meta::{MetaMachine, MetaState, NewUnit};
-use crate::raft::machine::Machine;
-use crate::raft::server::RaftServer;
-use crate::rpc::{Network, NetworkOptions};
+use crate::net::rpc::{Network, NetworkOptions};
+use crate::net::transport::Transport;
+use crate::observe::{health, scrub};
+use crate::replica::confirm::Confirmer;
+use crate::replica::hosted_unit::HostedUnit;
+use crate::replica::raft::machine::Machine;
+use crate::replica::raft::server::RaftServer;
+use crate::replica::storage::Storage;
 use crate::shared::{Cluster, Shared, identity};
-use crate::storage::Storage;
 use crate::storage_error::StorageError;
 use crate::time::{Clocks, ClusterClock};
-use crate::transport::Transport;
-use crate::{
-    addresses, blocking, bootstrap, clock_sync, divergence, failover, health, hosting, maintenance,
-    membership, moves, scrub,
-};
 
 /// Why a node cannot take part.
 #[derive(Debug, thiserror::Error)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use roost_model::{Level, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::transport::tcp::CertificatePaths;
+use crate::net::transport::tcp::CertificatePaths;
 
 /// The `[cluster]` table of a node's configuration.
 #[derive(Debug, Clone, Serialize, Deserialize)]

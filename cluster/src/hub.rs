@@ -3,6 +3,9 @@
 //! A message of the first hub travels as the first release sent it. That of any other hub travels in an envelope,
 //! `[unit u16][kind u8][message]`, so the layer above names no hub in its own messages and cannot mix two up.
 
+mod leaders;
+pub(crate) mod reading;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,13 +13,13 @@ use bytes::{Buf as _, Bytes};
 use roost_model::{HubName, NodeId, PartitionId, UnitId};
 use tokio::sync::watch;
 
-use crate::hosted_unit::HostedUnit;
 use crate::ids::FIRST_UNIT;
-use crate::message_kinds;
-use crate::partition::PartitionHandle;
-use crate::refusal::{MALFORMED, NOT_READY, refused};
-use crate::rpc::{CallError, Lane, Refused, Stream};
-use crate::service::Service;
+use crate::net::message_kinds;
+use crate::net::refusal::{MALFORMED, NOT_READY, refused};
+use crate::net::rpc::{CallError, Lane, Refused, Stream};
+use crate::net::service::Service;
+use crate::replica::hosted_unit::HostedUnit;
+use crate::replica::partition::PartitionHandle;
 use crate::shared::{Cluster, Shared};
 
 /// A node's handle to one hub. Cheap to clone.

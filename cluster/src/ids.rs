@@ -1,7 +1,7 @@
-//! The numbering of Raft groups.
+//! The numbering of Raft groups, and lists of node ids for messages.
 
 use roost_engine::GroupId;
-use roost_model::{PartitionId, UnitId};
+use roost_model::{NodeId, PartitionId, UnitId};
 
 /// The scale unit of the hub with which a cluster was formed.
 pub const FIRST_UNIT: UnitId = UnitId(0);
@@ -20,6 +20,13 @@ pub fn partition_group(unit: UnitId, partition: PartitionId) -> GroupId {
 pub(crate) fn partition_of_group(group: GroupId) -> Option<(UnitId, PartitionId)> {
     let unit = ((group.0 >> 16) as u16).checked_sub(1)?;
     Some((UnitId(unit), PartitionId(group.0 as u16)))
+}
+
+/// `node 2`, `nodes 1, 3`.
+pub(crate) fn list_nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
+    let ids = Vec::from_iter(nodes.into_iter().map(|node| node.to_string()));
+    let noun = if ids.len() == 1 { "node" } else { "nodes" };
+    format!("{noun} {}", ids.join(", "))
 }
 
 #[cfg(test)]

@@ -7,17 +7,20 @@ use bytes::Bytes;
 use roost_engine::GroupId;
 use roost_model::{Level, NodeId};
 
-use crate::peer_call::serve;
-use crate::reading::barrier;
-use crate::recovery::hub_rescue;
-use crate::refusal::{MALFORMED, NOT_READY, refused};
-use crate::rpc::{Acceptor, Refused, Responder, Stream};
-use crate::shared::{Cluster, Shared};
-use crate::{
-    addresses, backup, bootstrap, clock_sync, comparing, confirm, divergence, failover, hosting,
-    hub_admin, membership, message_kinds, moves, removal, report, scrub, server_certificates,
-    usage,
+use crate::backup;
+use crate::control::{
+    addresses, bootstrap, clock_sync, divergence, failover, hosting, hub_admin, membership, moves,
+    removal, report, server_certificates, usage,
 };
+use crate::hub::reading::barrier;
+use crate::net::message_kinds;
+use crate::net::peer_call::serve;
+use crate::net::refusal::{MALFORMED, NOT_READY, refused};
+use crate::net::rpc::{Acceptor, Refused, Responder, Stream};
+use crate::observe::{comparing, scrub};
+use crate::recovery::hub_rescue;
+use crate::replica::confirm;
+use crate::shared::{Cluster, Shared};
 
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
 pub(crate) struct Inbound {

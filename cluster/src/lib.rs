@@ -4,100 +4,82 @@
 //! that the meta group's placement names. This crate runs a node's replicas, takes proposals for the partitions that
 //! it leads ([`PartitionHandle`]) and carries messages between nodes ([`rpc`]), Raft's as well as those of the layer
 //! above ([`Service`]).
+//!
+//! Imports point one way, downwards in this table:
+//!
+//! | room | content |
+//! |---|---|
+//! | `released` | the deprecated functions of 0.1 |
+//! | `cluster` | starts and stops the node's tasks |
+//! | `inbound` | dispatches the calls and streams of peers |
+//! | `recovery` | restores and rescues |
+//! | `observe`, `backup` | status, health and comparisons of replicas; reading a hub for a backup |
+//! | `control`, `hub` | forming, placement, failover, moves, floating IPs; a hub as the layer above uses it |
+//! | `shared` | the state that a node's tasks share |
+//! | `replica` | Raft groups and their databases |
+//! | `meta`, `config` | the meta group's state machine; this layer's settings |
+//! | `net` | connections, calls and streams between nodes |
+//!
+//! The other modules (ids, clocks, metrics) lie below all of these.
 
-mod addresses;
+mod address_daemon;
 mod backup;
 pub mod blocking;
-mod bootstrap;
 mod clock;
-mod clock_sync;
 mod cluster;
-mod comparing;
 mod config;
-mod confirm;
-mod divergence;
-mod failover;
-mod group;
-mod health;
-mod hosted_unit;
-mod hosting;
+mod control;
 mod hub;
-mod hub_admin;
 mod ids;
 mod inbound;
-mod joining;
-mod keeper;
 mod local_addresses;
-mod maintenance;
-mod membership;
-mod message_kinds;
 mod meta;
 mod metrics;
-mod moves;
-mod node_jitter;
-mod partition;
-mod peer_call;
-mod placement;
-mod propose;
-mod proposer;
-mod quorum_loss;
-mod raft;
-mod reading;
+mod net;
+mod observe;
 pub mod recovery;
-mod refusal;
 mod released;
-mod removal;
-mod replica_health;
-mod report;
-mod routing;
-pub mod rpc;
-mod scrub;
-mod server_certificates;
-mod service;
+mod replica;
 mod shared;
-mod start;
-mod status;
-mod storage;
 mod storage_error;
-mod survey;
 mod time;
-pub mod transport;
-mod upgrade;
-mod usage;
 
-pub use addresses::{ADDRESS_RIGHT, AddressStatus};
+pub use address_daemon::{
+    AddressKeeper, ClientConnection, KeeperError, Kept, MAX_LISTED_CONNECTIONS,
+};
 pub use backup::{BackupPart, BackupUnavailable, HubRecord, HubRecordReader, InvalidHubRecord};
 pub use clock::{Clock, SystemClock};
 pub use cluster::StartError;
-pub use comparing::{Comparison, ComparisonError};
 pub use config::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig};
-pub use group::{NotLeading, Role};
-pub use health::Readiness;
+pub use control::addresses::{ADDRESS_RIGHT, AddressStatus};
+pub use control::hub_admin::{CLUSTER_KEY_NAME, HubAdminError, new_cluster_key};
+pub use control::joining::JoinError;
+pub use control::moves::{DEFAULT_MOVE_RATE, MoveProgress};
+pub use control::propose::MetaUnavailable;
+pub use control::removal::RemovalError;
+pub use control::upgrade::UpgradeError;
 pub use hub::Hub;
-pub use hub_admin::{CLUSTER_KEY_NAME, HubAdminError, new_cluster_key};
+pub use hub::reading::Fitness;
 pub use ids::{FIRST_UNIT, partition_group};
-pub use joining::JoinError;
-pub use keeper::{AddressKeeper, ClientConnection, KeeperError, Kept, MAX_LISTED_CONNECTIONS};
+pub use meta::start::Start;
 pub use meta::{
     AccessCommand, AddressCommand, AddressRecord, Documents, HubCertificate, HubSettings,
     MetaCommand, MetaOutcome, MetaRejection, MetaState, Move, MovePhase, NewUnit, NodeRecord,
     PlacementCommand, Reservation, RestoreCommand, RestoredUnit, UnitRecord, Usage,
 };
-pub use moves::{DEFAULT_MOVE_RATE, MoveProgress};
-pub use partition::PartitionHandle;
-pub use propose::MetaUnavailable;
-pub use proposer::{Exceptions, ProposeError};
-pub use reading::Fitness;
+pub use net::service::{Reply, Service};
+pub use net::{rpc, transport};
+pub use observe::comparing::{Comparison, ComparisonError};
+pub use observe::health::Readiness;
+pub use observe::status::{ClusterStatus, HubStatus, NodeStatus, PartitionStatus};
 pub use released::ClusterConfig;
-pub use removal::RemovalError;
-pub use service::{Reply, Service};
+pub use replica::group::{NotLeading, Role};
+pub use replica::partition::PartitionHandle;
+pub use replica::proposer::{Exceptions, ProposeError};
+pub use replica::storage::Storage;
 pub use shared::Cluster;
-pub use start::Start;
-pub use status::{ClusterStatus, HubStatus, NodeStatus, PartitionStatus};
-pub use storage::Storage;
 pub use storage_error::StorageError;
 pub use time::{Clocks, TimeSource};
-pub use upgrade::UpgradeError;
 
 /// Registers names, units and meanings of this layer's metrics, for the endpoint's HELP lines.
 pub fn describe() {

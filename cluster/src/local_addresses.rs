@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::keeper::{AddressKeeper, ClientConnection};
+use crate::address_daemon::{AddressKeeper, ClientConnection};
 
 /// What a node says of an address.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -8,10 +8,12 @@ mod command;
 mod documents;
 mod machine;
 mod outcome;
+pub(crate) mod placement;
 mod records;
 #[cfg(test)]
 pub(crate) mod samples;
 mod settings;
+pub(crate) mod start;
 mod state;
 mod version;
 

@@ -26,7 +26,7 @@ use roost_engine::EngineError;
 use roost_model::{NodeId, PartitionId};
 use roost_partition::PartitionError;
 
-use crate::hub_admin::HubAdminError;
+use crate::control::hub_admin::HubAdminError;
 use crate::meta::MetaRejection;
 use crate::storage_error::StorageError;
 

@@ -10,13 +10,13 @@ use roost_model::{NodeId, PartitionId};
 use tokio::sync::watch;
 
 pub use self::config::ClusterConfig;
-use crate::comparing::{Comparison, ComparisonError};
-use crate::partition::PartitionHandle;
-use crate::reading::Fitness;
-use crate::rpc::{CallError, Stream};
-use crate::service::Service;
+use crate::hub::reading::Fitness;
+use crate::net::rpc::{CallError, Stream};
+use crate::net::service::Service;
+use crate::observe::comparing::{Comparison, ComparisonError};
+use crate::observe::status::ClusterStatus;
+use crate::replica::partition::PartitionHandle;
 use crate::shared::Cluster;
-use crate::status::ClusterStatus;
 
 impl Cluster {
     /// [`Hub::partition`](crate::Hub::partition) of the first hub.

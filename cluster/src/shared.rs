@@ -15,17 +15,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
 use crate::config::ClusterSettings;
-use crate::confirm::Confirmer;
-use crate::group::{Group, Host};
-use crate::hosted_unit::HostedUnit;
 use crate::ids::partition_of_group;
 use crate::local_addresses::LocalAddresses;
 use crate::meta::MetaState;
-use crate::partition::PartitionHandle;
-use crate::raft::machine::Machine;
-use crate::raft::server::RaftServer;
-use crate::rpc::{ClusterIdentity, Network};
-use crate::storage::Storage;
+use crate::net::rpc::{ClusterIdentity, Network};
+use crate::replica::confirm::Confirmer;
+use crate::replica::group::{Group, Host};
+use crate::replica::hosted_unit::HostedUnit;
+use crate::replica::partition::PartitionHandle;
+use crate::replica::raft::machine::Machine;
+use crate::replica::raft::server::RaftServer;
+use crate::replica::storage::Storage;
 use crate::time::ClusterClock;
 
 /// A running node's handle to the cluster. Cheap to clone.

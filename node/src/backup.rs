@@ -9,15 +9,14 @@
 
 mod contents;
 mod encryption;
-mod fetch;
 mod frames;
 mod input;
 mod output;
 mod restoring;
 
-pub(crate) use contents::{Backup, Found};
+pub(crate) use contents::{Backup, Contents, Found};
 pub(crate) use encryption::{Recipient, generate_key};
-pub(crate) use fetch::{Options, fetch};
+pub(crate) use frames::{Frame, Kind};
 pub(crate) use input::{InputArgs, is_backup, read_frames};
 pub(crate) use output::Output;
 pub(crate) use restoring::adjust;

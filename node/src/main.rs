@@ -1,27 +1,18 @@
 //! The `roost` binary: a node of a hub, a development cluster, and the commands of its operator.
+//!
+//! `client` is the command line, and starts the processes in `daemon`, which never imports it. Both use the other modules.
 
 mod backup;
-mod cli;
+mod client;
 mod clock;
-mod config;
-mod dev;
+mod daemon;
 mod files;
-mod instance;
-mod keeper;
 mod output;
-mod owner_socket;
-mod pki;
 mod policies;
 #[cfg(test)]
 mod released_tests;
-mod run;
-mod service;
 mod settings;
 mod signals;
-mod simulate;
-mod stop_timeouts;
-mod telemetry;
-mod transfer;
 
 use std::process::ExitCode;
 
@@ -31,7 +22,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     // Before anything may make a TLS configuration. It fails only when done twice.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    match cli::Cli::from_arguments().execute() {
+    match client::cli::Cli::from_arguments().execute() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             output::print_error(&error);

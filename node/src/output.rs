@@ -8,9 +8,11 @@ use std::io::{self, IsTerminal, Write};
 
 use owo_colors::{OwoColorize, Style};
 
+mod bar;
 mod escape;
 mod table;
 
+pub(crate) use bar::Bar;
 pub(crate) use escape::{JsonLines, json, lines, one_line, pretty_json};
 pub(crate) use table::Table;
 

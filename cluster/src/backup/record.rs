@@ -274,7 +274,7 @@ mod tests {
         assert!(
             pieces
                 .iter()
-                .all(|piece| piece.len() <= crate::rpc::MAX_PAYLOAD)
+                .all(|piece| piece.len() <= crate::net::rpc::MAX_PAYLOAD)
         );
         // The first attempt breaks off.
         let sent = pieces[..2].iter().chain(&pieces);

@@ -15,7 +15,7 @@ use roost_model::{
 use super::access::AccessCommand;
 use super::records::{MovePhase, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
-use crate::start::Start;
+use crate::meta::start::Start;
 
 /// A replicated change of the cluster's state.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]

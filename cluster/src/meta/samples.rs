@@ -6,7 +6,7 @@ use roost_model::document::{Ceilings, DocumentKey};
 use roost_model::{ETag, HubConfiguration, HubName, Level, NodeId, UnitId};
 
 use super::{HubSettings, MetaCommand, MetaState, NewUnit};
-use crate::hub_admin::new_cluster_key;
+use crate::control::hub_admin::new_cluster_key;
 
 /// A hub with three copies and one random key.
 pub(crate) fn new_unit(name: &str, partitions: u16) -> Box<NewUnit> {

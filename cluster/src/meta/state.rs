@@ -27,7 +27,7 @@ use super::outcome::{MetaOutcome, MetaRejection};
 use super::records::{AddressRecord, Move, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
 use crate::ids::FIRST_UNIT;
-use crate::start::Start;
+use crate::meta::start::Start;
 
 /// Everything that the meta group knows. Cheap to clone behind an `Arc`, never mutated in place.
 #[derive(Debug, Clone, Default, PartialEq)]

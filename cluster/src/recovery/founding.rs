@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use super::RecoveryError;
 use crate::ids::{META_GROUP, partition_group};
 use crate::meta::{MetaMachine, MetaState, NodeRecord};
-use crate::raft::encoding::voters_bytes;
-use crate::raft::log_store::LogStore;
-use crate::storage::{self, LOG, STATE, switch};
+use crate::replica::raft::encoding::voters_bytes;
+use crate::replica::raft::log_store::LogStore;
+use crate::replica::storage::{self, LOG, STATE, switch};
 
 /// Dropped before its commit, it leaves nothing behind.
 #[derive(Debug)]

@@ -19,19 +19,20 @@ use serde::{Deserialize, Serialize};
 
 use super::RecoveryError;
 use super::survivor::{Survivor, open_for_replay};
-use crate::hub_admin::HubAdminError::{self, Impossible};
-use crate::ids::{META_GROUP, partition_group};
+use crate::blocking;
+use crate::control::hosting;
+use crate::control::hub_admin::HubAdminError::{self, Impossible};
+use crate::control::quorum_loss::QuorumLoss;
+use crate::control::report::Reports;
+use crate::ids::{META_GROUP, list_nodes, partition_group};
 use crate::meta::{MetaCommand, MetaRejection};
-use crate::peer_call::{self, PeerCall};
-use crate::quorum_loss::QuorumLoss;
-use crate::raft::encoding::{position, voters_bytes};
-use crate::raft::types::Vote;
-use crate::refusal::{STOPPED, refused};
-use crate::report::Reports;
-use crate::rpc::Refused;
+use crate::net::message_kinds;
+use crate::net::peer_call::{self, PeerCall};
+use crate::net::refusal::{STOPPED, refused};
+use crate::net::rpc::Refused;
+use crate::replica::raft::encoding::{position, voters_bytes};
+use crate::replica::raft::types::Vote;
 use crate::shared::{Cluster, Shared};
-use crate::status::list_nodes;
-use crate::{blocking, hosting, message_kinds};
 
 /// A fork's term is this far above its replica's. Nodes that once held a replica remember its last term, and vote for no
 /// log that is behind it.

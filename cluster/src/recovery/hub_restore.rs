@@ -17,12 +17,13 @@ use super::RecoveryError;
 use super::row_writer::RowWriter;
 use super::survivor::open_partition;
 use crate::backup::HubRecord;
-use crate::hub_admin::{FIRST_ELECTIONS, HubAdminError};
+use crate::blocking;
+use crate::control::hosting;
+use crate::control::hub_admin::{FIRST_ELECTIONS, HubAdminError};
 use crate::ids::partition_group;
 use crate::meta::{MetaCommand, MetaRejection, Reservation, RestoreCommand, RestoredUnit};
-use crate::raft::encoding::voters_bytes;
+use crate::replica::raft::encoding::voters_bytes;
 use crate::shared::{Cluster, Shared};
-use crate::{blocking, hosting};
 
 /// A restore stops before it leaves the node less free space than this.
 const LEAST_FREE_BYTES: u64 = 256 << 20;

@@ -14,12 +14,12 @@ use super::RecoveryError;
 use super::founding::{Founding, Roster};
 use super::survivor::{StoredReplica, Survivor, open_for_replay, open_partition};
 use crate::config::ClusterSettings;
-use crate::confirm::is_majority;
 use crate::ids::partition_group;
 use crate::meta::MetaState;
-use crate::storage::switch;
+use crate::net::transport::Transport;
+use crate::replica::confirm::is_majority;
+use crate::replica::storage::switch;
 use crate::storage_error::StorageError;
-use crate::transport::Transport;
 
 /// For a node to prove that it lives.
 const DIAL: Duration = Duration::from_secs(3);

@@ -11,10 +11,10 @@ use super::founding::{Founding, Roster};
 use super::row_writer::RowWriter;
 use crate::backup::HubRecord;
 use crate::config::ClusterSettings;
-use crate::hub_admin::new_cluster_key;
+use crate::control::hub_admin::new_cluster_key;
 use crate::ids::partition_group;
 use crate::meta::{AddressCommand, MetaCommand, MetaRejection, MetaState};
-use crate::storage::{LOG, STATE, switch};
+use crate::replica::storage::{LOG, STATE, switch};
 
 /// A restore that is under way. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
 #[derive(Debug)]

@@ -13,10 +13,10 @@ use tokio::sync::watch;
 use super::RecoveryError;
 use crate::ids::{META_GROUP, partition_group};
 use crate::meta::{MetaMachine, MetaState, decode_command};
-use crate::raft::encoding::{get_membership, position};
-use crate::raft::log_store::LogStore;
-use crate::raft::state_machine::payload;
-use crate::storage::{self, LOG, STATE, Storage, switch};
+use crate::replica::raft::encoding::{get_membership, position};
+use crate::replica::raft::log_store::LogStore;
+use crate::replica::raft::state_machine::payload;
+use crate::replica::storage::{self, LOG, STATE, Storage, switch};
 
 /// How far from its end a log is searched for the last write.
 const LAST_ENTRIES: u64 = 64;

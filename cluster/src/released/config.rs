@@ -10,10 +10,10 @@ use crate::clock::Clock;
 use crate::cluster::StartError;
 use crate::config::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig, default_name};
 use crate::meta::NewUnit;
+use crate::net::transport::Transport;
+use crate::net::transport::tcp::CertificatePaths;
+use crate::replica::storage::Storage;
 use crate::shared::Cluster;
-use crate::storage::Storage;
-use crate::transport::Transport;
-use crate::transport::tcp::CertificatePaths;
 
 /// The [`ClusterSettings`] that the first release has. Programs write it as a literal, so it never gains a field.
 #[derive(Debug, Clone, Serialize, Deserialize)]

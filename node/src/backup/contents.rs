@@ -17,7 +17,7 @@ use super::frames::{Frame, Kind};
 
 /// The frames so far.
 #[derive(Debug, Default)]
-pub(super) struct Contents {
+pub(crate) struct Contents {
     backup: Option<Backup>,
     records: HubRecordReader,
 }
@@ -45,7 +45,7 @@ pub(crate) enum Found {
 // === impl Contents ===
 
 impl Contents {
-    pub(super) fn add(&mut self, frame: Frame) -> anyhow::Result<Option<Found>> {
+    pub(crate) fn add(&mut self, frame: Frame) -> anyhow::Result<Option<Found>> {
         let id = frame.partition;
         let rows = match frame.kind {
             Kind::End => return Ok(None),
@@ -64,13 +64,13 @@ impl Contents {
     }
 
     /// None before the hub's record.
-    pub(super) fn partitions(&self) -> &[PartitionBackup] {
+    pub(crate) fn partitions(&self) -> &[PartitionBackup] {
         self.backup
             .as_ref()
             .map_or(&[], |backup| &backup.partitions)
     }
 
-    pub(super) fn partition(&mut self, id: PartitionId) -> anyhow::Result<&mut PartitionBackup> {
+    pub(crate) fn partition(&mut self, id: PartitionId) -> anyhow::Result<&mut PartitionBackup> {
         let found = self
             .backup
             .as_mut()
@@ -79,7 +79,7 @@ impl Contents {
     }
 
     /// After the last frame.
-    pub(super) fn finish(self) -> anyhow::Result<Backup> {
+    pub(crate) fn finish(self) -> anyhow::Result<Backup> {
         let backup = self.backup.context("it holds no hub")?;
         for (id, partition) in backup.partitions.iter().enumerate() {
             partition

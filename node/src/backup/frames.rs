@@ -20,7 +20,7 @@ const FORMAT: u8 = 1;
 
 /// The type of a frame's payload. Numbers are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// The hub's record.
     Hub = 1,
     /// A chunk of a partition's rows.
@@ -34,11 +34,11 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Frame {
-    pub(super) kind: Kind,
+pub(crate) struct Frame {
+    pub(crate) kind: Kind,
     /// Zero where the kind has none.
-    pub(super) partition: PartitionId,
-    pub(super) payload: Bytes,
+    pub(crate) partition: PartitionId,
+    pub(crate) payload: Bytes,
 }
 
 /// Why bytes are no whole backup.

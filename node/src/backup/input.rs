@@ -10,7 +10,7 @@ use super::contents::{Backup, Contents, Found};
 use super::encryption::decrypt;
 use super::frames::FrameReader;
 use crate::files;
-use crate::transfer::Bar;
+use crate::output::Bar;
 
 /// Options of every command that reads a backup.
 #[derive(Debug, Args)]

@@ -50,7 +50,7 @@ impl Output {
     }
 
     /// Waits for room. When it fails, [`Output::close`] tells why.
-    pub(super) async fn write(&self, frame: Frame) -> anyhow::Result<()> {
+    pub(crate) async fn write(&self, frame: Frame) -> anyhow::Result<()> {
         self.frames
             .send(frame)
             .await

@@ -123,9 +123,12 @@ fn modules_do_not_import_each_other_in_a_circle() {
 }
 
 #[test]
-fn the_arrows_between_the_rooms_of_actors_point_one_way() {
-    let offences = arrows::room_offences(&arrows::product_imports()["actors"]);
-    assert!(offences.is_empty(), "{}", offences.join("\n"));
+fn the_arrows_between_the_rooms_of_a_crate_point_one_way() {
+    let imports = arrows::product_imports();
+    for (folder, floors) in arrows::FLOORS {
+        let offences = arrows::room_offences(floors, &imports[*folder]);
+        assert!(offences.is_empty(), "{folder}:\n{}", offences.join("\n"));
+    }
 }
 
 #[test]

@@ -10,8 +10,8 @@ use roost_model::{
 
 use super::*;
 use crate::meta::VERSION;
+use crate::meta::start::Start;
 use crate::meta::{HubSettings, NewUnit, NodeRecord, UnitRecord};
-use crate::start::Start;
 
 /// Settings that every version can write down.
 fn settings() -> HubSettings {

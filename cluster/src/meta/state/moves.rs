@@ -7,8 +7,8 @@ use roost_model::{NodeId, PartitionId, UnitId};
 use super::MetaState;
 use crate::meta::command::PlacementCommand;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::placement::Load;
 use crate::meta::records::{Move, MovePhase};
-use crate::placement::Load;
 
 impl MetaState {
     /// The move of this hub, if one is under way.

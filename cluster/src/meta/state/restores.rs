@@ -109,7 +109,7 @@ mod tests {
     use super::*;
     use crate::meta::MetaCommand;
     use crate::meta::samples::{new_unit, with_hubs};
-    use crate::start::Start;
+    use crate::meta::start::Start;
 
     const RESERVED: UnitId = UnitId(1);
 

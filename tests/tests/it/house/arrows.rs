@@ -19,16 +19,22 @@ const TOLERATED: &[(&str, &str, &str)] = &[
     // The options are the fields of CONNECT, the codec's QoS among them.
     ("api/mqtt", "client::codec", "client::options"),
     // The mux owns its links, and a link's task dials with the mux's transport.
-    ("cluster", "rpc::core", "rpc::link"),
+    ("cluster", "net::rpc::core", "net::rpc::link"),
     // A connection routes frames to its calls and streams, whose handles write to it.
-    ("cluster", "rpc::connection", "rpc::acceptor"),
-    ("cluster", "rpc::connection", "rpc::stream"),
+    ("cluster", "net::rpc::connection", "net::rpc::acceptor"),
+    ("cluster", "net::rpc::connection", "net::rpc::stream"),
     // A hello carries the identity, whose mismatch is an error of the handshake.
-    ("cluster", "rpc::identity", "rpc::handshake"),
+    ("cluster", "net::rpc::identity", "net::rpc::handshake"),
 ];
 
-/// The top-level modules of `actors`, lowest floor first. A room imports only rooms on lower floors.
-const ROOMS: &[&[&str]] = &[
+/// The top-level modules of a crate, lowest floor first. A room imports only rooms on lower floors.
+type Floors = &'static [&'static [&'static str]];
+
+/// The crates that have floors, by their folders.
+pub(super) const FLOORS: &[(&str, Floors)] =
+    &[("actors", ACTORS), ("cluster", CLUSTER), ("node", NODE)];
+
+const ACTORS: Floors = &[
     &["wire"],
     &["node"],
     &["ask"],
@@ -36,6 +42,37 @@ const ROOMS: &[&[&str]] = &[
     &["system"],
     &["hubs"],
     &["released"],
+];
+
+const CLUSTER: Floors = &[
+    &[
+        "address_daemon",
+        "blocking",
+        "clock",
+        "ids",
+        "storage_error",
+    ],
+    &["local_addresses", "time"],
+    &["metrics"],
+    &["net"],
+    &["config", "meta"],
+    &["replica"],
+    &["shared"],
+    &["control", "hub"],
+    &["backup", "observe"],
+    &["recovery"],
+    &["inbound"],
+    &["cluster"],
+    &["released"],
+];
+
+const NODE: Floors = &[
+    &["clock", "output", "settings", "signals"],
+    &["files"],
+    &["backup", "policies"],
+    &["daemon"],
+    &["client"],
+    &["main"],
 ];
 
 /// The imports of each product crate, by its folder.
@@ -77,9 +114,9 @@ pub(super) fn circle_offences(folder: &str, imports: Vec<Import>) -> Vec<String>
         .collect()
 }
 
-/// The imports of `actors` that do not lead to a lower floor.
-pub(super) fn room_offences(imports: &[Import]) -> Vec<String> {
-    let floor = |room: &str| ROOMS.iter().position(|rooms| rooms.contains(&room));
+/// The imports of a crate that do not lead to a lower floor.
+pub(super) fn room_offences(floors: Floors, imports: &[Import]) -> Vec<String> {
+    let floor = |room: &str| floors.iter().position(|rooms| rooms.contains(&room));
     let offences = imports.iter().filter_map(|import| {
         let (from, to) = (&import.from[0], &import.to[0]);
         match (floor(from), floor(to)) {
@@ -109,6 +146,10 @@ fn a_room_may_import_only_rooms_on_lower_floors() {
             .into_iter()
             .chain([(file, text)]);
         let imports = imports::find(files.map(|(file, text)| (Path::new(file), text)));
-        assert_eq!(room_offences(&imports).is_empty(), is_allowed, "{text}");
+        assert_eq!(
+            room_offences(ACTORS, &imports).is_empty(),
+            is_allowed,
+            "{text}"
+        );
     }
 }

@@ -1,0 +1,21 @@
+//! Everything that changes the cluster: forming it, placing replicas and leaders, failover, upgrades, and the
+//! reports from other nodes on which these decisions rest.
+
+pub(crate) mod addresses;
+pub(crate) mod bootstrap;
+pub(crate) mod clock_sync;
+pub(crate) mod divergence;
+pub(crate) mod failover;
+pub(crate) mod hosting;
+pub(crate) mod hub_admin;
+pub(crate) mod joining;
+pub(crate) mod maintenance;
+pub(crate) mod membership;
+pub(crate) mod moves;
+pub(crate) mod propose;
+pub(crate) mod quorum_loss;
+pub(crate) mod removal;
+pub(crate) mod report;
+pub(crate) mod server_certificates;
+pub(crate) mod upgrade;
+pub(crate) mod usage;

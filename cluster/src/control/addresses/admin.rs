@@ -1,0 +1,156 @@
+//! What an operator does with addresses. A change is answered when the address has arrived.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use roost_model::{Level, NodeId, UnitId};
+use serde::{Deserialize, Serialize};
+use tokio::time::{sleep, timeout};
+
+use crate::control::hub_admin::HubAdminError;
+use crate::local_addresses::AddressState;
+use crate::meta::{AddressCommand, AddressRecord, MetaCommand, MetaRejection};
+use crate::shared::Cluster;
+
+/// How long an address may take to arrive. Its status says what is wrong after that.
+const ARRIVAL: Duration = Duration::from_secs(6);
+const RECHECK: Duration = Duration::from_millis(25);
+
+/// An address of a hub, as its holder reports it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AddressStatus {
+    /// The address.
+    pub address: IpAddr,
+    /// The name of its hub.
+    pub hub: String,
+    /// The node that is to hold it.
+    pub node: u64,
+    /// Whether that node has it.
+    pub held: bool,
+    /// What is wrong; null when nothing is.
+    pub problem: Option<String>,
+}
+
+impl Cluster {
+    /// The addresses of all hubs.
+    pub async fn addresses(&self) -> Vec<AddressStatus> {
+        let meta = self.shared.meta_state();
+        let states = self.shared.holders_states(&meta).await;
+        let status = |(ip, record): (&IpAddr, &AddressRecord)| AddressStatus {
+            address: *ip,
+            hub: meta.hub_label(record.unit),
+            node: record.holder.get(),
+            held: states.get(ip).is_some_and(AddressState::is_held),
+            problem: match states.get(ip) {
+                Some(AddressState::Held) => None,
+                Some(state) => Some(state.to_string()),
+                None => Some("the node does not answer".to_owned()),
+            },
+        };
+        meta.addresses.iter().map(status).collect()
+    }
+
+    /// Gives a hub an address, which the best of its nodes then holds.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when none of its nodes may hold the address, or another machine answers for it.
+    pub async fn add_address(&self, unit: UnitId, ip: IpAddr) -> Result<(), HubAdminError> {
+        self.require_level(Level::MOVES).await?;
+        let meta = self.shared.meta_state();
+        meta.check_new_address(ip, unit)?;
+        let able = self.shared.able_holders(ip, &meta.nodes_of(unit)).await?;
+        let holder = meta
+            .best_holder(ip, unit, &able)
+            .ok_or(MetaRejection::UnknownUnit)?;
+        let objection = match self.shared.ask_probe(holder, ip).await {
+            Ok(None) => None,
+            Ok(Some(stranger)) => Some(format!(
+                "{ip} is in use: the machine with {stranger} answers for it"
+            )),
+            Err(error) => Some(format!(
+                "node {holder} cannot tell whether {ip} is in use: {error}"
+            )),
+        };
+        if let Some(objection) = objection {
+            return Err(HubAdminError::Impossible(objection));
+        }
+        self.change_hubs(MetaCommand::Address(
+            ip,
+            AddressCommand::Add { unit, holder },
+        ))
+        .await?;
+        self.await_arrival(ip).await;
+        Ok(())
+    }
+
+    /// Takes an address from a hub. The connections to it end.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when the hub does not have it.
+    pub async fn remove_address(&self, unit: UnitId, ip: IpAddr) -> Result<(), HubAdminError> {
+        self.change_hubs(MetaCommand::Address(ip, AddressCommand::Remove { unit }))
+            .await
+    }
+
+    /// Moves an address to one of its hub's nodes, or to the best of the others.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when that node has it already, or cannot hold it.
+    pub async fn move_address(
+        &self,
+        unit: UnitId,
+        ip: IpAddr,
+        to: Option<NodeId>,
+    ) -> Result<(), HubAdminError> {
+        let meta = self.shared.meta_state();
+        let record = meta.addresses.get(&ip).filter(|record| record.unit == unit);
+        let record = *record.ok_or(MetaRejection::UnknownAddress(ip))?;
+        let mut nodes = meta.nodes_of(unit);
+        nodes.retain(|node| *node != record.holder && to.is_none_or(|to| to == *node));
+        if nodes.is_empty() {
+            return Err(HubAdminError::Impossible(match to {
+                Some(to) if to == record.holder => format!("node {to} holds {ip} already"),
+                Some(to) => format!("the hub does not live on node {to}"),
+                None => "the hub lives on no other node".to_owned(),
+            }));
+        }
+        self.shared
+            .move_to_best(ip, record, &nodes, "an operator moves it")
+            .await?;
+        self.await_arrival(ip).await;
+        Ok(())
+    }
+
+    /// Moves addresses, one after the other, until those of each hub, and then all, are spread evenly over the nodes.
+    ///
+    /// # Errors
+    /// [`HubAdminError`]; the addresses before the one that it names have moved.
+    pub async fn spread_addresses(&self) -> Result<(), HubAdminError> {
+        let meta = self.shared.meta_state();
+        for (ip, record) in &meta.addresses {
+            let nodes = meta.nodes_of(record.unit);
+            self.shared
+                .move_to_best(*ip, *record, &nodes, "an operator spreads the addresses")
+                .await?;
+            self.await_arrival(*ip).await;
+        }
+        Ok(())
+    }
+
+    async fn await_arrival(&self, ip: IpAddr) {
+        let arrived = async {
+            while let Some(record) = self.shared.meta_state().addresses.get(&ip) {
+                let states = self.shared.ask_states(record.holder, vec![ip]).await;
+                if states
+                    .get(&ip)
+                    .is_some_and(|state| state.is_held() || state.has_stranger())
+                {
+                    return;
+                }
+                sleep(RECHECK).await;
+            }
+        };
+        let _ = timeout(ARRIVAL, arrived).await;
+    }
+}

@@ -1,0 +1,122 @@
+//! Tells the other nodes of a hub who is connected to an address.
+//!
+//! A holder that loses its power or its cable closes nothing, and idle devices would wait for their keep-alive: minutes
+//! with the SDKs. The next holder tickles each listed connection, which makes its client notice.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use roost_model::{NodeId, codec};
+use tokio::time::{sleep, timeout};
+
+use crate::address_daemon::{AddressKeeper, ClientConnection, MAX_LISTED_CONNECTIONS};
+use crate::metrics;
+use crate::net::message_kinds;
+use crate::net::rpc::{Lane, Stream};
+use crate::shared::Shared;
+
+const VERSION: u8 = 1;
+/// The pause between two lists, and what each listed connection adds to it: listing costs the same share of a core
+/// however many there are.
+const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_FOR_EACH: Duration = Duration::from_micros(200);
+/// Connections in one message.
+const CHUNK: usize = 2_000;
+const DEADLINE: Duration = Duration::from_secs(10);
+
+/// Sends the list of connections to each other node of the hub whenever it has changed, or that node has restarted.
+pub(super) async fn publish(shared: &Shared, keeper: &dyn AddressKeeper, ip: IpAddr) {
+    let (mut listed, mut told) = (Vec::new(), BTreeMap::new());
+    loop {
+        sleep(PAUSE + PAUSE_FOR_EACH * listed.len() as u32).await;
+        let Ok(mut connections) = keeper.connections(ip).await else {
+            continue;
+        };
+        connections.sort_unstable();
+        if connections != listed {
+            (listed, told) = (connections, BTreeMap::new());
+        }
+        let meta = shared.meta_state();
+        let home = meta
+            .addresses
+            .get(&ip)
+            .map(|record| meta.nodes_of(record.unit))
+            .unwrap_or_default();
+        let mut peers = shared.network.links().borrow().clone();
+        peers
+            .retain(|peer, incarnation| home.contains(peer) && told.get(peer) != Some(incarnation));
+        let sent = join_all(
+            peers
+                .keys()
+                .map(|peer| timeout(DEADLINE, send(shared, *peer, ip, &listed))),
+        )
+        .await;
+        let reached = peers
+            .into_iter()
+            .zip(sent)
+            .filter(|(_, sent)| matches!(sent, Ok(Ok(()))));
+        told.extend(reached.map(|(peer, _)| peer));
+    }
+}
+
+async fn send(
+    shared: &Shared,
+    to: NodeId,
+    ip: IpAddr,
+    connections: &[ClientConnection],
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let header = codec::encode(VERSION, &ip).into();
+    let stream = shared
+        .network
+        .open(to, Lane::Bulk, message_kinds::CONNECTIONS, header);
+    let (mut sender, mut receiver) = stream.await?.split();
+    for chunk in connections.chunks(CHUNK) {
+        sender.send(codec::encode(VERSION, &chunk).into()).await?;
+    }
+    sender.finish().await?;
+    receiver.recv().await?;
+    Ok(())
+}
+
+/// Serves [`message_kinds::CONNECTIONS`]. A list that does not come whole leaves the one before it.
+pub(crate) async fn receive_connections(
+    shared: Arc<Shared>,
+    header: Bytes,
+    stream: Stream,
+) -> Option<()> {
+    let (_, ip) = codec::decode(VERSION, &header).ok()?;
+    let (sender, mut receiver) = stream.split();
+    let mut connections = Vec::new();
+    while let Some(chunk) = receiver.recv().await.ok()? {
+        connections.extend(
+            codec::decode::<Vec<ClientConnection>>(VERSION, &chunk)
+                .ok()?
+                .1,
+        );
+        connections.truncate(MAX_LISTED_CONNECTIONS);
+    }
+    shared.addresses.connections.lock().insert(ip, connections);
+    sender.finish().await.ok()
+}
+
+/// Forgets the former holder's list, and tickles its connections if that is needed.
+pub(super) async fn tickle(
+    shared: &Shared,
+    keeper: &dyn AddressKeeper,
+    ip: IpAddr,
+    is_needed: bool,
+) {
+    let listed = shared.addresses.connections.lock().remove(&ip);
+    let Some(connections) = listed.filter(|listed| is_needed && !listed.is_empty()) else {
+        return;
+    };
+    metrics::connections_tickled(connections.len());
+    if let Err(error) = keeper.tickle(ip, connections).await {
+        tracing::warn!(address = %ip, %error, "idle clients of the former holder cannot be told that it is gone");
+    }
+}

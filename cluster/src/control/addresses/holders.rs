@@ -1,0 +1,241 @@
+//! Names other holders: for those that are lost or unable, for a node that stops, and for a hub that moves.
+//!
+//! No address goes back by itself, as each move costs its devices a reconnect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_model::{NodeId, UnitId};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::RENEWAL;
+use crate::control::failover::is_lost_by_majority;
+use crate::control::hub_admin::HubAdminError;
+use crate::control::membership::leads;
+use crate::local_addresses::AddressState;
+use crate::meta::{AddressCommand, AddressRecord, MetaCommand, MetaOutcome, MetaState};
+use crate::replica::group::Group;
+use crate::shared::{Cluster, Shared};
+
+/// The other voters lose a link a moment later, so they are asked again soon...
+const ASK_AGAIN: Duration = Duration::from_millis(30);
+/// ...for this long.
+const RECENT: Duration = Duration::from_secs(1);
+/// How long a stopping node waits for others to take its addresses.
+const HAND_OVER: Duration = Duration::from_secs(2);
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Gives this node's addresses to other nodes, as far as they can take them. Call it before the listeners close, so
+    /// that no new connection is refused.
+    pub async fn hand_over_addresses(&self) {
+        let shared = self.shared();
+        if shared.addresses.is_stopping.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        let handed_over = async {
+            let meta = shared.meta_state();
+            for (ip, record) in meta
+                .addresses
+                .iter()
+                .filter(|(_, record)| record.holder == shared.me)
+            {
+                let tenure = shared.addresses.tenure(*ip);
+                // The meta leader may have been quicker.
+                let _ = shared.replace_holder(*ip, *record, "it is stopping").await;
+                let has_moved = shared.meta_state().addresses.get(ip) != Some(record);
+                if let Some(tenure) = tenure.filter(|_| has_moved) {
+                    tenure.ended().await;
+                }
+            }
+        };
+        if timeout(HAND_OVER, handed_over).await.is_err() {
+            tracing::warn!("stopping without having handed every address over");
+        }
+    }
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// Those of the nodes that could hold an address now.
+    ///
+    /// # Errors
+    /// There is none; the error has each node's reason.
+    pub(crate) async fn able_holders(
+        &self,
+        ip: IpAddr,
+        nodes: &BTreeSet<NodeId>,
+    ) -> Result<BTreeSet<NodeId>, HubAdminError> {
+        let answers = join_all(nodes.iter().map(|node| self.ask_states(*node, vec![ip]))).await;
+        let (mut able, mut reasons) = (BTreeSet::new(), BTreeMap::<String, Vec<String>>::new());
+        for (node, mut answer) in nodes.iter().zip(answers) {
+            let reason = match answer.remove(&ip) {
+                Some(AddressState::Unable(reason)) => reason,
+                None => "no answer".to_owned(),
+                Some(_) => {
+                    able.insert(*node);
+                    continue;
+                }
+            };
+            reasons.entry(reason).or_default().push(node.to_string());
+        }
+        if !able.is_empty() {
+            return Ok(able);
+        }
+        let reasons = reasons
+            .iter()
+            .map(|(reason, nodes)| format!("node {}: {reason}", nodes.join(", ")));
+        let reasons = reasons.collect::<Vec<_>>().join("; ");
+        Err(HubAdminError::Impossible(format!(
+            "{ip} cannot be held by {reasons}"
+        )))
+    }
+
+    /// What each holder says of its addresses; one that does not answer says nothing.
+    pub(super) async fn holders_states(&self, meta: &MetaState) -> BTreeMap<IpAddr, AddressState> {
+        let holders: BTreeSet<NodeId> = meta
+            .addresses
+            .values()
+            .map(|record| record.holder)
+            .collect();
+        let ask = |holder| {
+            self.ask_states(
+                holder,
+                meta.addresses_at(holder).map(|(ip, _)| ip).collect(),
+            )
+        };
+        join_all(holders.into_iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Names the best of the other nodes.
+    async fn replace_holder(
+        &self,
+        ip: IpAddr,
+        record: AddressRecord,
+        why: &str,
+    ) -> Result<(), HubAdminError> {
+        let mut others: BTreeSet<NodeId> = self.meta_state().nodes.keys().copied().collect();
+        others.remove(&record.holder);
+        self.move_to_best(ip, record, &others, why).await
+    }
+
+    /// Names the best holder among these nodes, which may be the present one.
+    pub(super) async fn move_to_best(
+        &self,
+        ip: IpAddr,
+        record: AddressRecord,
+        nodes: &BTreeSet<NodeId>,
+        why: &str,
+    ) -> Result<(), HubAdminError> {
+        let able = self.able_holders(ip, nodes).await?;
+        let meta = self.meta_state();
+        let Some(to) = meta
+            .best_holder(ip, record.unit, &able)
+            .filter(|to| *to != record.holder)
+        else {
+            return Ok(());
+        };
+        let epoch = record.epoch;
+        let moved = self
+            .propose_meta(MetaCommand::Address(ip, AddressCommand::Move { epoch, to }))
+            .await?;
+        self.await_meta(|meta| meta.addresses.get(&ip) != Some(&record))
+            .await;
+        if let MetaOutcome::Rejected(rejection) = moved {
+            return Err(rejection.into());
+        }
+        let (hub, from) = (meta.hub_label(record.unit), record.holder);
+        tracing::info!(hub, address = %ip, "an address moves from node {from} to node {to}: {why}");
+        Ok(())
+    }
+
+    /// Moves the next of a hub's addresses to one of its nodes, once the one before has arrived. True when all are there.
+    pub(crate) async fn bring_addresses_home(&self, unit: UnitId) -> bool {
+        let meta = self.meta_state();
+        let (home, states) = (meta.nodes_of(unit), self.holders_states(&meta).await);
+        for (ip, record) in meta.addresses_of(unit) {
+            if !home.contains(&record.holder) {
+                // It is tried again, and the move's progress names the address.
+                let _ = self
+                    .move_to_best(ip, record, &home, "its hub has moved")
+                    .await;
+                return false;
+            }
+            if matches!(
+                states.get(&ip),
+                Some(AddressState::Able | AddressState::Taking)
+            ) {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// Replaces holders that are lost or unable, while this node leads the meta group.
+pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
+    let Some(group) = shared.meta_group() else {
+        return;
+    };
+    let (mut meta, mut role, mut links) = (
+        shared.meta_state.clone(),
+        group.role.clone(),
+        shared.network.links(),
+    );
+    let mut last_change = Instant::now();
+    while meta
+        .wait_for(|meta| !meta.addresses.is_empty())
+        .await
+        .is_ok()
+    {
+        let mut pause = RENEWAL;
+        if leads(group) {
+            let state = shared.meta_state();
+            if state
+                .addresses
+                .values()
+                .any(|record| !shared.reaches(record.holder))
+                && last_change.elapsed() < RECENT
+            {
+                pause = ASK_AGAIN;
+            }
+            replace_once(&shared, group, &state).await;
+        }
+        tokio::select! {
+            biased;
+            Ok(()) = links.changed() => last_change = Instant::now(),
+            Ok(()) = role.changed() => last_change = Instant::now(),
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+async fn replace_once(shared: &Shared, group: &Group, meta: &MetaState) {
+    let states = shared.holders_states(meta).await;
+    let mut lost = BTreeMap::new();
+    for (ip, record) in &meta.addresses {
+        let holder = record.holder;
+        if !shared.reaches(holder) && !lost.contains_key(&holder) {
+            lost.insert(holder, is_lost_by_majority(shared, group, holder).await);
+        }
+        let why = match states.get(ip) {
+            Some(AddressState::Unable(reason)) => reason,
+            _ if lost.get(&holder) == Some(&true) => "a majority has lost it",
+            _ => continue,
+        };
+        // It is tried again, and `roost cluster status` names the address meanwhile.
+        if let Err(error) = shared.replace_holder(*ip, *record, why).await {
+            tracing::debug!(address = %ip, %error, "an address cannot get another holder");
+        }
+    }
+}

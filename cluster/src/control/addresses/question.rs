@@ -1,0 +1,187 @@
+//! What nodes ask each other about addresses. A node asks itself in the same way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_model::{NodeId, codec};
+use tokio::time::timeout;
+
+use crate::address_daemon::{AddressKeeper, KeeperError};
+use crate::control::bootstrap::announced;
+use crate::local_addresses::AddressState;
+use crate::net::message_kinds;
+use crate::net::refusal::{MALFORMED, NOT_READY, refused};
+use crate::net::rpc::Refused;
+use crate::replica::raft::encoding::term_of;
+use crate::shared::Shared;
+
+const VERSION: u8 = 1;
+/// For answers that wait for nothing but the keeper.
+const QUICK: Duration = Duration::from_millis(400);
+/// Probes tell when a former holder does not answer in this time.
+const RELEASE: Duration = Duration::from_millis(100);
+const PROBE: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Encode, Decode)]
+enum Question {
+    Grants,
+    Release { ip: IpAddr, before: u64 },
+    States(Vec<IpAddr>),
+    Probe(IpAddr),
+}
+
+/// A voter's word on a node's addresses.
+#[derive(Debug, Encode, Decode)]
+pub(super) struct Grants {
+    /// See [`Shared::meta_membership`].
+    pub(super) membership: (u64, u64),
+    /// The addresses that name the node, each with its epoch.
+    pub(super) addresses: Vec<(IpAddr, u64)>,
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// The addresses for which a voter names this node.
+    pub(super) async fn ask_grants(&self, voter: NodeId) -> Option<Grants> {
+        self.ask(voter, Question::Grants, QUICK).await
+    }
+
+    /// Has a node let go of an address that it holds in an epoch before this one. True if it had it.
+    pub(super) async fn ask_release(&self, node: NodeId, ip: IpAddr, before: u64) -> bool {
+        self.ask(node, Question::Release { ip, before }, RELEASE)
+            .await
+            == Some(true)
+    }
+
+    /// What a node says of each of these addresses; nothing if it does not answer.
+    pub(super) async fn ask_states(
+        &self,
+        node: NodeId,
+        ips: Vec<IpAddr>,
+    ) -> BTreeMap<IpAddr, AddressState> {
+        self.ask(node, Question::States(ips), QUICK)
+            .await
+            .unwrap_or_default()
+    }
+
+    /// Has a node look for another machine that answers for an address.
+    pub(super) async fn ask_probe(
+        &self,
+        node: NodeId,
+        ip: IpAddr,
+    ) -> Result<Option<String>, KeeperError> {
+        let answer = self.ask(node, Question::Probe(ip), PROBE).await;
+        answer.unwrap_or_else(|| Err(KeeperError("it does not answer".to_owned())))
+    }
+
+    async fn ask<T: Decode<()>>(
+        &self,
+        node: NodeId,
+        question: Question,
+        deadline: Duration,
+    ) -> Option<T> {
+        let question = Bytes::from(codec::encode(VERSION, &question));
+        let answer = match node == self.me {
+            true => timeout(deadline, answer(self, node, question))
+                .await
+                .ok()?
+                .ok()?,
+            false => self
+                .network
+                .call(node, message_kinds::ADDRESSES, question, deadline)
+                .await
+                .ok()?,
+        };
+        Some(codec::decode(VERSION, &answer).ok()?.1)
+    }
+
+    /// Term and index of the newest entry about the meta group's voters that this node has, and those voters.
+    pub(super) fn meta_membership(&self) -> ((u64, u64), Vec<BTreeSet<u64>>) {
+        let Some(group) = self.meta_group() else {
+            return Default::default();
+        };
+        let newest = group
+            .raft
+            .server_metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
+        let id = newest
+            .log_id()
+            .map(|id| (term_of(id.committed_leader_id()), id.index));
+        (
+            id.unwrap_or_default(),
+            newest.membership().get_joint_config().clone(),
+        )
+    }
+
+    fn keeper(&self) -> Result<&Arc<dyn AddressKeeper>, KeeperError> {
+        if self.addresses.is_stopping.load(Ordering::Relaxed) {
+            return Err(KeeperError("the node is stopping".to_owned()));
+        }
+        let keeper = self.addresses.keeper.get().filter(|_| announced(self));
+        keeper.ok_or_else(|| KeeperError("the node is starting".to_owned()))
+    }
+
+    async fn address_state(&self, ip: IpAddr) -> AddressState {
+        let state = async {
+            let keeper = self.keeper()?;
+            match self.addresses.state(ip) {
+                Some(state) => Ok(state),
+                None => keeper.check(ip).await.map(|()| AddressState::Able),
+            }
+        };
+        state
+            .await
+            .unwrap_or_else(|KeeperError(reason)| AddressState::Unable(reason))
+    }
+}
+
+/// Answers [`message_kinds::ADDRESSES`].
+pub(crate) async fn answer(
+    shared: &Shared,
+    from: NodeId,
+    question: Bytes,
+) -> Result<Bytes, Refused> {
+    let (_, question) =
+        codec::decode(VERSION, &question).map_err(|error| refused(MALFORMED, error))?;
+    let answer = match question {
+        // A crash takes back what was applied. A node whose own start is applied has all that it ever answered by.
+        Question::Grants if !announced(shared) => {
+            return Err(refused(NOT_READY, "the node is starting"));
+        }
+        Question::Grants => {
+            let grants = Grants {
+                addresses: shared.meta_state().addresses_at(from).collect(),
+                membership: shared.meta_membership().0,
+            };
+            codec::encode(VERSION, &grants)
+        }
+        Question::Release { ip, before } => {
+            let released = match shared.addresses.tenure(ip) {
+                Some(tenure) if tenure.epoch < before && !tenure.stop.is_cancelled() => {
+                    tenure.end().await
+                }
+                _ => false,
+            };
+            codec::encode(VERSION, &released)
+        }
+        Question::States(ips) => {
+            let states = join_all(ips.iter().map(|ip| shared.address_state(*ip))).await;
+            codec::encode(VERSION, &BTreeMap::from_iter(ips.into_iter().zip(states)))
+        }
+        Question::Probe(ip) => {
+            let probed = async { shared.keeper()?.probe(ip).await };
+            codec::encode(VERSION, &probed.await)
+        }
+    };
+    Ok(answer.into())
+}

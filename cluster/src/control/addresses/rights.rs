@@ -1,0 +1,168 @@
+//! Begins and ends a node's tenures as the meta state says, and renews their rights with the voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use roost_model::NodeId;
+use tokio::time::{Instant, timeout};
+
+use super::question::Grants;
+use super::{ADDRESS_RIGHT, RENEWAL, tenure};
+use crate::address_daemon::AddressKeeper;
+use crate::control::bootstrap::announced;
+use crate::local_addresses::Tenure;
+use crate::replica::confirm::is_majority;
+use crate::shared::{Cluster, Shared};
+
+/// The voters apply a new holder a moment after each other, so it asks again soon...
+const ASK_AGAIN: Duration = Duration::from_millis(10);
+/// ...for this long.
+const NEW_FOR: Duration = Duration::from_secs(1);
+
+impl Cluster {
+    /// Lets this node hold addresses of hubs. Call it once, when the node's listeners are up.
+    pub fn hold_addresses(&self, keeper: Arc<dyn AddressKeeper>) {
+        if self.shared.addresses.keeper.set(keeper.clone()).is_ok() {
+            self.shared.spawn(run(self.shared.clone(), keeper));
+        }
+    }
+}
+
+async fn run(shared: Arc<Shared>, keeper: Arc<dyn AddressKeeper>) {
+    let mut meta = shared.meta_state.clone();
+    let mut last_begun = Instant::now();
+    loop {
+        let state = meta.borrow_and_update().clone();
+        // Until then the meta state may be old.
+        let named = state.addresses_at(shared.me).filter(|_| announced(&shared));
+        let named: BTreeMap<IpAddr, u64> = named.collect();
+        shared
+            .addresses
+            .connections
+            .lock()
+            .retain(|ip, _| state.addresses.contains_key(ip));
+        let mut tenures = BTreeMap::new();
+        for (ip, epoch) in named {
+            let tenure = match shared.addresses.tenure(ip) {
+                Some(tenure) if tenure.epoch == epoch => tenure,
+                _ => {
+                    last_begun = Instant::now();
+                    tenure::begin(&shared, &keeper, ip, epoch)
+                }
+            };
+            tenures.insert(ip, tenure);
+        }
+        let changed = if tenures.is_empty() {
+            meta.changed().await
+        } else {
+            let is_all_granted = renew(&shared, tenures).await;
+            let pause = match is_all_granted || last_begun.elapsed() > NEW_FOR {
+                true => RENEWAL,
+                false => ASK_AGAIN,
+            };
+            timeout(pause, meta.changed()).await.unwrap_or(Ok(()))
+        };
+        if changed.is_err() {
+            return;
+        }
+    }
+}
+
+/// Extends each right as soon as a majority has granted it. False if one was not.
+async fn renew(shared: &Shared, mut tenures: BTreeMap<IpAddr, Arc<Tenure>>) -> bool {
+    let until = shared.time.uptime() + ADDRESS_RIGHT;
+    let (membership, voters) = shared.meta_membership();
+    let all: BTreeSet<u64> = voters.iter().flatten().copied().collect();
+    let ask = async |voter: u64| (voter, shared.ask_grants(NodeId(voter)).await);
+    let mut answers: FuturesUnordered<_> = all.into_iter().map(ask).collect();
+    let mut tally = Tally {
+        membership,
+        voters,
+        yes: BTreeMap::new(),
+    };
+    while !tenures.is_empty()
+        && let Some((voter, grants)) = answers.next().await
+    {
+        if let Some(grants) = grants {
+            tally.count(voter, grants);
+        }
+        for (_, tenure) in tenures.extract_if(.., |ip, tenure| tally.is_granted(*ip, tenure.epoch))
+        {
+            tenure.right.send_replace(until);
+        }
+    }
+    tenures.is_empty()
+}
+
+/// The voters' answers to one question.
+struct Tally {
+    /// The entry from which the asking node knows the voters.
+    membership: (u64, u64),
+    voters: Vec<BTreeSet<u64>>,
+    yes: BTreeMap<(IpAddr, u64), BTreeSet<u64>>,
+}
+
+impl Tally {
+    /// A voter that knows of newer voters does not count: a majority of outdated voters could name one holder while
+    /// that of the present ones names another.
+    fn count(&mut self, voter: u64, grants: Grants) {
+        if grants.membership <= self.membership {
+            for address in grants.addresses {
+                self.yes.entry(address).or_default().insert(voter);
+            }
+        }
+    }
+
+    fn is_granted(&self, ip: IpAddr, epoch: u64) -> bool {
+        let yes = self.yes.get(&(ip, epoch));
+        yes.is_some_and(|yes| is_majority(&self.voters, yes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Answers are (voter, index of its membership, epoch); the asker has index 5 and asks for epoch 7.
+    fn is_granted(voters: &[&[u64]], answers: &[(u64, u64, u64)]) -> bool {
+        let ip = IpAddr::from([192, 0, 2, 1]);
+        let mut tally = Tally {
+            membership: (1, 5),
+            voters: voters
+                .iter()
+                .map(|set| set.iter().copied().collect())
+                .collect(),
+            yes: BTreeMap::new(),
+        };
+        for (voter, index, epoch) in answers {
+            let (membership, addresses) = ((1, *index), vec![(ip, *epoch)]);
+            tally.count(
+                *voter,
+                Grants {
+                    membership,
+                    addresses,
+                },
+            );
+        }
+        tally.is_granted(ip, 7)
+    }
+
+    #[test]
+    fn a_right_takes_a_majority_for_the_same_epoch() {
+        assert!(is_granted(&[&[1, 2, 3]], &[(1, 5, 7), (3, 4, 7)]));
+        assert!(!is_granted(&[&[1, 2, 3]], &[(1, 5, 7), (3, 5, 6)]));
+        assert!(!is_granted(&[&[1, 2, 3]], &[(1, 5, 7), (4, 5, 7)]));
+    }
+
+    #[test]
+    fn while_voters_change_it_takes_both_majorities_and_none_who_knows_later_ones() {
+        let changing: &[&[u64]] = &[&[1, 2, 3], &[3, 4, 5]];
+        assert!(!is_granted(changing, &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]));
+        assert!(is_granted(changing, &[(1, 5, 7), (3, 5, 7), (4, 5, 7)]));
+        assert!(!is_granted(&[&[1, 2, 3]], &[(1, 5, 7), (2, 6, 7)]));
+    }
+}

@@ -1,0 +1,226 @@
+//! The first minutes of a node: form the cluster, or find one's place in it.
+//!
+//! Nodes may start in any order. The meta group is initialized once a majority of the static
+//! peers is there and none of them belongs to a cluster already; doing it twice with the same
+//! peers is harmless. A node whose data is gone while the cluster remembers it stops: a replica
+//! that forgot what it acknowledged must come back under a new id.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use futures::future::join_all;
+use roost_model::codec::{self, Version};
+use roost_model::{Level, NodeId};
+
+use crate::blocking;
+use crate::clock::Clock as _;
+use crate::control::upgrade::UpgradeError;
+use crate::meta::start::Start;
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, NewUnit, VERSION, version_of};
+use crate::net::message_kinds;
+use crate::replica::group::Role;
+use crate::shared::Shared;
+
+const PROBE_EVERY: Duration = Duration::from_millis(100);
+const PROBE_DEADLINE: Duration = Duration::from_secs(1);
+/// How often a new cluster tries to begin at the newest level.
+const LEVEL_ATTEMPTS: usize = 60;
+
+/// The answer to a peer that asks whether the cluster exists.
+#[derive(Debug, Clone, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+struct ProbeAnswer {
+    /// This node's meta replica belongs to a cluster already.
+    initialized: bool,
+    /// The last start of the caller that the cluster has let in.
+    caller: Option<Start>,
+}
+
+pub(crate) async fn run(shared: Arc<Shared>, first_unit: NewUnit) {
+    if !shared.meta_initialized().await {
+        initialize(&shared).await;
+    }
+    form(&shared, first_unit).await;
+    announce(&shared).await;
+}
+
+async fn initialize(shared: &Shared) {
+    let static_peers: BTreeSet<NodeId> = shared
+        .config
+        .peers
+        .iter()
+        .map(|peer| NodeId(peer.id))
+        .collect();
+    let mut told = false;
+    while !shared.meta_initialized().await {
+        let answers = probe(shared, &static_peers).await;
+        if let Some((peer, answer)) = answers.iter().find(|(_, answer)| answer.initialized) {
+            if let Some(reason) = refusal(shared, answer) {
+                return shared.fail(reason);
+            }
+            if !std::mem::replace(&mut told, true) {
+                let known = answer.caller.is_some();
+                tracing::info!(%peer, known, "found the cluster; waiting to be let in");
+            }
+        } else if static_peers.contains(&shared.me) {
+            let fresh: BTreeSet<NodeId> = answers
+                .iter()
+                .map(|(peer, _)| *peer)
+                .chain([shared.me])
+                .collect();
+            let enough = fresh.len() * 2 > static_peers.len();
+            if enough && fresh.first() == Some(&shared.me) {
+                initialize_meta(shared, &static_peers).await;
+            }
+        }
+        tokio::time::sleep(PROBE_EVERY).await;
+    }
+}
+
+/// Why this node must not take part, if the cluster remembers more of it than it does itself.
+fn refusal(shared: &Shared, answer: &ProbeAnswer) -> Option<String> {
+    let me = shared.me;
+    let known = answer.caller?;
+    (!shared.storage.start.continues(&known)).then(|| {
+        format!(
+            "the cluster knows node {me}, but its data directory is empty or older than what it \
+             acknowledged; run `roost cluster remove --id {me}` and join under a new id"
+        )
+    })
+}
+
+async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeAnswer)> {
+    let calls = peers
+        .iter()
+        .filter(|peer| **peer != shared.me)
+        .map(|peer| async move {
+            let call =
+                shared
+                    .network
+                    .call(*peer, message_kinds::PROBE, Bytes::new(), PROBE_DEADLINE);
+            let answer = codec::decode_versioned::<ProbeAnswer>(VERSION, &call.await.ok()?);
+            Some((*peer, answer.ok()?))
+        });
+    join_all(calls).await.into_iter().flatten().collect()
+}
+
+/// Answers [`message_kinds::PROBE`].
+pub(crate) async fn answer_probe(shared: &Shared, caller: NodeId) -> Bytes {
+    let known = shared.meta_state();
+    let answer = ProbeAnswer {
+        initialized: shared.meta_initialized().await,
+        caller: known.nodes.get(&caller).map(|record| record.start),
+    };
+    // Of a node of any release.
+    codec::encode(version_of(Level::FIRST), &answer).into()
+}
+
+async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {
+    let Some(group) = shared.meta_group() else {
+        return;
+    };
+    let members: BTreeSet<u64> = peers.iter().map(|peer| peer.get()).collect();
+    match group.raft.initialize(members).await {
+        Ok(()) => tracing::info!(
+            nodes = peers.len(),
+            "first start: initialized the meta group"
+        ),
+        Err(error) => tracing::info!(%error, "the meta group is initialized already"),
+    }
+}
+
+/// As the first leader, writes down what the cluster is made of.
+async fn form(shared: &Arc<Shared>, unit: NewUnit) {
+    let Some(group) = shared.meta_group() else {
+        return;
+    };
+    let mut role = group.role.clone();
+    let mut meta = shared.meta_state.clone();
+    while !meta.borrow_and_update().is_formed() {
+        if matches!(*role.borrow_and_update(), Role::Leader { .. }) {
+            let nodes = shared.config.peers.iter();
+            let command = MetaCommand::Form {
+                cluster: rand::random(),
+                nodes: nodes
+                    .map(|peer| (NodeId(peer.id), peer.address.clone()))
+                    .collect(),
+                unit: Box::new(unit.clone()),
+            };
+            match shared.propose_meta(command).await {
+                Err(error) => tracing::warn!(%error, "cannot form the cluster yet"),
+                Ok(MetaOutcome::Done) => shared.spawn(begin_at_newest_level(shared.clone())),
+                Ok(_) => {}
+            }
+        }
+        tokio::select! {
+            _ = meta.changed() => {}
+            _ = role.changed() => {}
+        }
+    }
+}
+
+/// A cluster without a past has nothing to go back to. Its nodes are still finding each other, so this is tried for a
+/// while.
+async fn begin_at_newest_level(shared: Arc<Shared>) {
+    for _ in 0..LEVEL_ATTEMPTS {
+        match shared.finish_upgrade().await {
+            Ok(_) => return,
+            Err(UpgradeError::Older(_)) => break,
+            Err(_) => tokio::time::sleep(PROBE_EVERY * 5).await,
+        }
+    }
+    tracing::warn!(
+        "the cluster begins at the level of the first release; see `roost cluster upgrade`"
+    );
+}
+
+/// Tells the cluster that this node has started, and remembers that it was let in.
+async fn announce(shared: &Shared) {
+    // No partition is opened before this start is let in, and so none by a wrong time.
+    shared.clock.known().await;
+    if !is_let_in(shared).await {
+        return;
+    }
+    let (start, state) = (shared.storage.start, shared.storage.state.clone());
+    let remembered = blocking::run(move || start.let_in(&state)).await;
+    if let Ok(Err(error)) = remembered {
+        shared.fail(error.to_string());
+    }
+}
+
+async fn is_let_in(shared: &Shared) -> bool {
+    let command = MetaCommand::Announce {
+        node: shared.me,
+        start: shared.storage.start,
+        address: shared.config.advertised(),
+        at: shared.clock.now(),
+    };
+    loop {
+        match shared.propose_meta(command.clone()).await {
+            Ok(MetaOutcome::Done | MetaOutcome::Revised(_)) => return true,
+            // A repeated announcement whose first answer was lost.
+            Ok(MetaOutcome::Rejected(MetaRejection::StaleIncarnation(_))) if announced(shared) => {
+                return true;
+            }
+            Ok(MetaOutcome::Rejected(MetaRejection::UnknownNode(_))) => {
+                tokio::time::sleep(PROBE_EVERY * 5).await;
+            }
+            Ok(MetaOutcome::Rejected(rejection)) => {
+                shared.fail(rejection.to_string());
+                return false;
+            }
+            Err(error) => tracing::warn!(%error, "cannot announce this node yet"),
+        }
+    }
+}
+
+/// Whether the cluster knows this very start of this node.
+pub(crate) fn announced(shared: &Shared) -> bool {
+    let meta = shared.meta_state();
+    meta.nodes
+        .get(&shared.me)
+        .is_some_and(|record| record.start == shared.storage.start)
+}

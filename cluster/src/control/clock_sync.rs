@@ -1,0 +1,245 @@
+//! Asks the other nodes for their clocks, and lets the time follow them.
+
+mod agreement;
+mod complaints;
+mod dates;
+mod peer;
+mod reading;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use roost_model::{Incarnation, Level, NodeId};
+
+use self::complaints::Complaints;
+pub(crate) use self::complaints::amount;
+use self::dates::Dates;
+use self::peer::PeerClock;
+use self::reading::Reading;
+use crate::clock::Clock as _;
+use crate::metrics;
+use crate::net::message_kinds;
+use crate::shared::Shared;
+use crate::time::{ClusterClock, TimeSource, millis};
+
+const EVERY: Duration = Duration::from_secs(1);
+/// Until the time is known a node waits for it.
+const SOON: Duration = Duration::from_millis(50);
+const DEADLINE: Duration = Duration::from_secs(1);
+/// Milliseconds by which the time moves without a word.
+const STEP: u64 = 1_000;
+/// Once the time has moved by so many milliseconds within the settling time, nothing is dropped for its age.
+const FAR: u64 = 60_000;
+
+/// The voters on the time, and the latest readings of all nodes' clocks.
+struct Round {
+    peers: BTreeMap<NodeId, PeerClock>,
+    /// From where, and since when, the way is counted that the time has moved.
+    anchor: (i64, Duration),
+    complaints: Complaints,
+    dates: Dates,
+}
+
+/// The voters' clock offsets at one moment.
+struct Vote {
+    voters: BTreeSet<NodeId>,
+    /// Offsets of wall clocks to this machine's uptime.
+    heard: Vec<i64>,
+    /// Voters that can be reached and run the first release, which does not tell its clock.
+    silent: usize,
+}
+
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let clock = &shared.clock;
+    if shared.config.newest_level == Level::FIRST {
+        // As a node of that release.
+        clock.settle_for(Duration::ZERO);
+        return clock.set_source(TimeSource::Own);
+    }
+    let mut round = Round {
+        peers: BTreeMap::new(),
+        anchor: (0, Duration::ZERO),
+        complaints: Complaints::default(),
+        dates: Dates::default(),
+    };
+    loop {
+        round.decide(&shared);
+        round.ask(&shared).await;
+        let offsets = round.offsets(&shared);
+        round.complaints.look(&offsets, clock.uptime());
+        metrics::clock_offsets(shared.meta_state().nodes.keys(), &offsets);
+        *clock.offsets.lock() = offsets;
+        round.dates.check(&shared);
+        let known = clock.view().source != TimeSource::None;
+        tokio::time::sleep(if known { EVERY } else { SOON }).await;
+    }
+}
+
+/// Answers [`message_kinds::CLOCK`].
+pub(crate) fn answer_clock(clock: &ClusterClock) -> Bytes {
+    let uptime = clock.local.uptime();
+    let agreed = clock
+        .offset()
+        .map(|offset| millis(uptime).saturating_add_signed(offset));
+    let reading = Reading {
+        uptime,
+        wall: clock.local.now(),
+        agreed: agreed.map(roost_model::Timestamp),
+        unsettled_for: clock.unsettled_for(),
+    };
+    reading.encode()
+}
+
+// === impl Round ===
+
+impl Round {
+    /// Asks every reachable peer; each answer counts at once, however long the others take.
+    async fn ask(&mut self, shared: &Shared) {
+        let links = shared.network.links().borrow().clone();
+        self.peers.retain(|node, _| links.contains_key(node));
+        let tells = |node: &NodeId| shared.network.newest_level(*node) > Some(Level::FIRST);
+        let asked = links.into_iter().filter(|(node, _)| tells(node));
+        let mut answers: FuturesUnordered<_> = asked
+            .map(|(node, incarnation)| ask(shared, node, incarnation))
+            .collect();
+        while let Some(answer) = answers.next().await {
+            let Some((node, incarnation, reading, asked, answered)) = answer else {
+                continue;
+            };
+            let peer = self.peers.entry(node);
+            let peer = peer.or_insert_with(|| PeerClock::new(incarnation));
+            peer.note(incarnation, &reading, asked, answered);
+            if shared.clock.offset().is_none() {
+                adopt(&shared.clock, peer, &reading);
+                self.anchor = (shared.clock.offset().unwrap_or_default(), answered);
+            }
+            self.decide(shared);
+        }
+    }
+
+    /// Lets the time follow the clocks that were heard.
+    fn decide(&mut self, shared: &Shared) {
+        let clock = &shared.clock;
+        let vote = self.vote(shared);
+        metrics::clocks_heard(vote.heard.len());
+        let voters = vote.voters.len();
+        let heard = vote.heard.len();
+        let held = match clock.view().source {
+            TimeSource::Own => Some(clock.own_offset()),
+            _ => clock.offset(),
+        };
+        let source = match (agreement::range(voters, vote.heard), held) {
+            (Some(range), Some(held)) => {
+                let offset = agreement::follow(held, &range);
+                clock.set_offset(offset);
+                self.settle(shared, offset - held, (heard, voters));
+                TimeSource::Agreed
+            }
+            // Nobody knows better. A time that is behind drops nothing.
+            (Some(range), None) => {
+                let offset = *range.start();
+                clock.set_offset(offset);
+                clock.settle_for(shared.config.clock_settle);
+                self.anchor = (offset, clock.uptime());
+                TimeSource::Agreed
+            }
+            (None, _) if clock.offset().is_some() => TimeSource::Held,
+            (None, _) if (heard + vote.silent) * 2 > voters => {
+                if clock.view().source == TimeSource::None {
+                    clock.settle_for(shared.config.clock_settle);
+                }
+                TimeSource::Own
+            }
+            (None, Some(_)) => TimeSource::Own,
+            (None, None) => TimeSource::None,
+        };
+        clock.set_source(source);
+    }
+
+    /// After the time has moved far, however slowly, nothing is dropped for its age for a while.
+    fn settle(&mut self, shared: &Shared, moved: i64, (heard, voters): (usize, usize)) {
+        let clock = &shared.clock;
+        let (offset, now) = (clock.offset().unwrap_or_default(), clock.uptime());
+        let (anchor, since) = self.anchor;
+        let went_far = (offset - anchor).unsigned_abs() > FAR;
+        if went_far || now.saturating_sub(since) > shared.config.clock_settle {
+            self.anchor = (offset, now);
+        }
+        if went_far {
+            clock.settle_for(shared.config.clock_settle);
+        }
+        if moved.unsigned_abs() > STEP {
+            metrics::clock_stepped();
+            let direction = if moved > 0 { "forward" } else { "back" };
+            let by = amount(moved);
+            let settled_at = clock.now().saturating_add(clock.unsettled_for());
+            tracing::warn!(
+                %settled_at,
+                "the cluster's time moved {direction} by {by}, as {heard} of {voters} clocks say; until it has \
+                 settled nothing is dropped for its age"
+            );
+        }
+    }
+
+    fn vote(&self, shared: &Shared) -> Vote {
+        let voters = voters(shared);
+        let now = shared.clock.uptime();
+        let offset = |node: &NodeId| match *node == shared.me {
+            true => Some(shared.clock.own_offset()),
+            false => self.peers.get(node)?.offset(now),
+        };
+        let silent = |node: &&NodeId| shared.network.newest_level(**node) == Some(Level::FIRST);
+        Vote {
+            heard: voters.iter().filter_map(offset).collect(),
+            silent: voters.iter().filter(silent).count(),
+            voters,
+        }
+    }
+
+    /// By how much the clocks of all nodes that were just heard are ahead of the cluster's time.
+    fn offsets(&self, shared: &Shared) -> BTreeMap<NodeId, i64> {
+        let Some(time) = shared.clock.offset() else {
+            return BTreeMap::new();
+        };
+        let now = shared.clock.uptime();
+        let peers = self.peers.iter();
+        let peers = peers.filter_map(|(node, peer)| Some((*node, peer.offset(now)?)));
+        let own = (shared.me, shared.clock.own_offset());
+        let all = peers.chain([own]);
+        all.map(|(node, offset)| (node, offset - time)).collect()
+    }
+}
+
+async fn ask(
+    shared: &Shared,
+    node: NodeId,
+    incarnation: Incarnation,
+) -> Option<(NodeId, Incarnation, Reading, Duration, Duration)> {
+    let asked = shared.clock.uptime();
+    let call = shared
+        .network
+        .call(node, message_kinds::CLOCK, Bytes::new(), DEADLINE);
+    let reading = Reading::decode(call.await.ok()?).ok()?;
+    Some((node, incarnation, reading, asked, shared.clock.uptime()))
+}
+
+/// Takes the time of a node that knows it, and the rest of what it waits.
+fn adopt(clock: &ClusterClock, peer: &PeerClock, reading: &Reading) {
+    if let Some(agreed) = reading.agreed {
+        let by_peer = agreed.as_millis() as i64 - millis(reading.uptime) as i64;
+        clock.set_offset(by_peer + peer.ahead());
+        clock.settle_for(reading.unsettled_for);
+    }
+}
+
+/// The nodes whose clocks count: the voters of the meta group, or its founders before it exists.
+fn voters(shared: &Shared) -> BTreeSet<NodeId> {
+    let known = shared.meta_group().map(|group| group.voters());
+    let known = known.filter(|voters| !voters.is_empty());
+    let listed = || shared.config.peers.iter().map(|peer| NodeId(peer.id));
+    known.map_or_else(|| listed().collect(), |voters| voters.into_iter().collect())
+}

@@ -1,0 +1,120 @@
+//! Decides which side of a contradiction between logs has to go.
+//!
+//! The [guard](crate::replica::raft::guard) keeps replicas of two histories apart. A replica that a majority of its group
+//! contradicts is the one to go: its node notes that on its disk and exits, and refuses every later start. Its folder may
+//! hold acknowledged writes that no other one has, so nothing in it is replaced.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_engine::GroupId;
+use roost_model::NodeId;
+
+use crate::blocking;
+use crate::ids::{list_nodes, partition_of_group};
+use crate::net::refusal::{NO_SUCH_GROUP, STOPPED, refused};
+use crate::net::rpc::Refused;
+use crate::replica::confirm::is_majority;
+use crate::replica::group::Group;
+use crate::replica::raft::guard::{CompareHistory, Compared};
+use crate::replica::storage;
+use crate::shared::Shared;
+use crate::storage_error::StorageError;
+
+/// The pause between two comparisons while a contradiction is undecided.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Compares a replica's history with all peers when it is opened, and again while one of them contradicts it.
+pub(crate) fn watch(shared: &Arc<Shared>, group: &Group) {
+    let watching = watch_until_fenced(shared.clone(), group.clone());
+    let until_closed = group.machine_dropped.clone();
+    shared.spawn(async move {
+        until_closed.run_until_cancelled(watching).await;
+    });
+}
+
+async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
+    let mut contradictions = group.guard.contradictions();
+    let mut reported = BTreeSet::new();
+    loop {
+        let (voters, placed) = (group.voter_sets().await, placed(&shared, group.id));
+        let mut peers =
+            BTreeSet::from_iter(voters.iter().flatten().chain(&placed).copied().map(NodeId));
+        peers.extend(contradictions.borrow().keys());
+        peers.remove(&shared.me);
+        let answers = join_all(peers.iter().map(|peer| group.guard.compare(*peer))).await;
+        let agreeing = peers
+            .iter()
+            .zip(answers)
+            .filter(|(_, answer)| answer.is_ok());
+        let agreeing = BTreeSet::from_iter(
+            agreeing
+                .map(|(peer, _)| peer.get())
+                .chain([shared.me.get()]),
+        );
+
+        let against = contradictions.borrow_and_update().clone();
+        let opponents = BTreeSet::from_iter(against.keys().map(|node| node.get()));
+        // A replica that was away for long may know only voters that have been replaced since.
+        if is_majority(&voters, &opponents) || is_majority(&[placed], &opponents) {
+            group.is_trusted.store(false, Ordering::Relaxed);
+            return fence(&shared, group.id, &against).await;
+        }
+        let is_trusted = against.is_empty() || is_majority(&voters, &agreeing);
+        group.is_trusted.store(is_trusted, Ordering::Relaxed);
+        for (peer, index) in against.iter().filter(|(peer, _)| reported.insert(**peer)) {
+            let name = shared.meta_state().group_name(group.id);
+            tracing::error!(%peer, index, "the logs of {name} at this node and at node {peer} contradict each other");
+        }
+        // A peer that has exited contradicts nobody any more, until it asks again.
+        group
+            .guard
+            .forget(|peer| !shared.network.is_up(peer) && is_trusted);
+        if against.is_empty() {
+            let _ = contradictions.wait_for(|all| !all.is_empty()).await;
+        } else {
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+        }
+    }
+}
+
+/// The nodes on which the meta state places a partition; none for the meta group.
+fn placed(shared: &Shared, group: GroupId) -> BTreeSet<u64> {
+    let meta = shared.meta_state();
+    let replicas = partition_of_group(group).map(|(unit, id)| meta.replicas(unit, id));
+    replicas
+        .into_iter()
+        .flatten()
+        .map(|node| node.get())
+        .collect()
+}
+
+async fn fence(shared: &Shared, group: GroupId, against: &BTreeMap<NodeId, u64>) {
+    let finding = format!(
+        "its replica of {} contradicts that of {} at entry {}",
+        shared.meta_state().group_name(group),
+        list_nodes(against.keys().copied()),
+        against.values().min().unwrap_or(&0),
+    );
+    let (state, noted) = (shared.storage.state.clone(), finding.clone());
+    if let Ok(Err(error)) = blocking::run(move || storage::mark_diverged(&state, &noted)).await {
+        tracing::warn!(%error, "the divergence cannot be noted on the disk; the next start will find it again");
+    }
+    let node = shared.me;
+    shared.fail(StorageError::Diverged { node, finding }.to_string());
+}
+
+pub(crate) async fn answer(
+    shared: &Shared,
+    peer: NodeId,
+    question: CompareHistory,
+) -> Result<Compared, Refused> {
+    let guard = shared.server.guard(GroupId(question.group));
+    let guard = guard.ok_or_else(|| refused(NO_SUCH_GROUP, "no replica of this group here"))?;
+    guard
+        .answer(peer, &question)
+        .map_err(|error| refused(STOPPED, error))
+}

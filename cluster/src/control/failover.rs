@@ -1,0 +1,298 @@
+//! Elections without waiting: what a broken link to a leader sets off.
+//!
+//! A killed process closes its connections, so its peers know at once. Raft alone would wait for
+//! the leader's lease to run out. Instead a replica that lost the link asks the other voters
+//! whether they lost it too; when a majority did, it campaigns, and those voters do not honour
+//! the dead leader's lease. A single broken link between two live nodes moves nothing.
+//!
+//! This is why reads use ReadIndex and never the lease: the lease is not kept here.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use openraft::RaftState;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_engine::GroupId;
+use roost_model::NodeId;
+
+use crate::net::message_kinds;
+use crate::net::rpc::LinkEvent;
+use crate::replica::group::Group;
+use crate::replica::raft::encoding::Malformed;
+use crate::replica::raft::types::{TypeConfig, Vote};
+use crate::shared::Shared;
+
+/// How long to go on asking whether the others have noticed, too.
+const ASK_ROUNDS: usize = 15;
+const ASK_EVERY: Duration = Duration::from_millis(20);
+const ASK_DEADLINE: Duration = Duration::from_millis(200);
+/// The next in line campaigns this much later, in case the one before it failed.
+const STAGGER: Duration = Duration::from_millis(150);
+/// How often a node campaigns or makes way before it leaves the rest to Raft's own timeouts.
+const ROUNDS: usize = 6;
+
+/// The candidacies of one node's replicas.
+type Candidacies = HashMap<GroupId, Candidacy>;
+
+/// A replica's log end and vote, by which candidates take turns. Only a hint, as it may have
+/// changed meanwhile: the vote itself compares logs and terms.
+#[derive(Debug, Clone, Copy)]
+struct Candidacy {
+    /// Index behind the last log entry.
+    end: u64,
+    ballot: Ballot,
+}
+
+/// A replica's last vote, given in an election or by following a leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Ballot {
+    term: u64,
+    candidate: NodeId,
+}
+
+/// Watches the node's links for as long as the cluster runs.
+pub(crate) async fn watch_links(shared: Arc<Shared>) {
+    let mut events = shared.network.link_events();
+    loop {
+        match events.recv().await {
+            Ok(LinkEvent::Down(node)) => {
+                tokio::spawn(on_link_down(shared.clone(), node));
+            }
+            Ok(LinkEvent::Up(_)) => {}
+            Err(tokio::sync::broadcast::error::RecvError::Lagged(_)) => {}
+            Err(tokio::sync::broadcast::error::RecvError::Closed) => return,
+        }
+    }
+}
+
+async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
+    let orphaned: Vec<Group> = shared
+        .groups()
+        .into_iter()
+        // No leader counts as well: its election may have been under way when it died.
+        .filter(|group| group.known_leader().is_none_or(|leader| leader == lost))
+        .collect();
+    if orphaned.is_empty() {
+        return;
+    }
+    tracing::warn!(node = %lost, groups = orphaned.len(), "lost the link to a leader");
+    let mut others: BTreeSet<NodeId> = orphaned.iter().flat_map(Group::voters).collect();
+    others.remove(&shared.me);
+    others.remove(&lost);
+    let mut confirmed: BTreeMap<NodeId, Candidacies> = BTreeMap::new();
+    let mut waiting: HashMap<_, _> = orphaned
+        .into_iter()
+        .map(|group| (group.id, group))
+        .collect();
+    for _ in 0..ASK_ROUNDS {
+        if shared.network.is_up(lost) {
+            return;
+        }
+        let unasked = others
+            .iter()
+            .copied()
+            .filter(|node| !confirmed.contains_key(node));
+        let answers = ask_lost_link(&shared, lost, unasked.collect()).await;
+        confirmed.extend(answers);
+        waiting.retain(|_, group| {
+            let agreed = majority_lost(group, shared.me, &confirmed);
+            if agreed {
+                let candidacies = candidacies_of(group.id, &confirmed);
+                tokio::spawn(campaign(shared.clone(), group.clone(), lost, candidacies));
+            }
+            !agreed
+        });
+        if waiting.is_empty() {
+            return;
+        }
+        tokio::time::sleep(ASK_EVERY).await;
+    }
+}
+
+/// Whether a majority of a group's voters, this node among them, has lost its link to a node.
+pub(crate) async fn is_lost_by_majority(shared: &Shared, group: &Group, lost: NodeId) -> bool {
+    let mut others = group.voters();
+    others.retain(|node| *node != shared.me && *node != lost);
+    let confirmed = ask_lost_link(shared, lost, others).await;
+    !shared.reaches(lost) && majority_lost(group, shared.me, &confirmed.into_iter().collect())
+}
+
+fn majority_lost(group: &Group, me: NodeId, confirmed: &BTreeMap<NodeId, Candidacies>) -> bool {
+    let voters = group.voters();
+    let lost = voters
+        .iter()
+        .filter(|node| **node == me || confirmed.contains_key(node))
+        .count();
+    voters.contains(&me) && lost * 2 > voters.len()
+}
+
+/// The candidacies in one group, of the nodes that answered.
+fn candidacies_of(
+    group: GroupId,
+    confirmed: &BTreeMap<NodeId, Candidacies>,
+) -> BTreeMap<NodeId, Candidacy> {
+    confirmed
+        .iter()
+        .filter_map(|(node, candidacies)| Some((*node, *candidacies.get(&group)?)))
+        .collect()
+}
+
+/// Asks other nodes whether they lost their link to `lost`; those that did tell of their replicas.
+async fn ask_lost_link(
+    shared: &Shared,
+    lost: NodeId,
+    others: Vec<NodeId>,
+) -> Vec<(NodeId, Candidacies)> {
+    let question = Bytes::copy_from_slice(&lost.get().to_le_bytes());
+    let answers: FuturesUnordered<_> = others
+        .into_iter()
+        .map(|node| {
+            let call = shared.network.call(
+                node,
+                message_kinds::LOST_LINK,
+                question.clone(),
+                ASK_DEADLINE,
+            );
+            async move { (node, call.await) }
+        })
+        .collect();
+    answers
+        .filter_map(|(node, answer)| async move {
+            let candidacies = read_answer(answer.ok()?).ok().flatten()?;
+            Some((node, candidacies))
+        })
+        .collect()
+        .await
+}
+
+/// Answers such a question: `[0]`, or `[1]` and for each group
+/// `[id u32][end u64][term u64][candidate u64]`.
+pub(crate) fn answer_lost_link(shared: &Shared, mut question: Bytes) -> Result<Bytes, Malformed> {
+    let lost = NodeId(question.try_get_u64_le()?);
+    let mut out = BytesMut::new();
+    if shared.network.is_up(lost) {
+        out.put_u8(0);
+        return Ok(out.freeze());
+    }
+    out.put_u8(1);
+    for group in shared.groups() {
+        let candidacy = Candidacy::of(&group);
+        out.put_u32_le(group.id.0);
+        out.put_u64_le(candidacy.end);
+        out.put_u64_le(candidacy.ballot.term);
+        out.put_u64_le(candidacy.ballot.candidate.get());
+    }
+    Ok(out.freeze())
+}
+
+fn read_answer(mut answer: Bytes) -> Result<Option<Candidacies>, Malformed> {
+    if answer.try_get_u8()? == 0 {
+        return Ok(None);
+    }
+    let mut candidacies = Candidacies::new();
+    while !answer.is_empty() {
+        let group = GroupId(answer.try_get_u32_le()?);
+        let candidacy = Candidacy {
+            end: answer.try_get_u64_le()?,
+            ballot: Ballot {
+                term: answer.try_get_u64_le()?,
+                candidate: NodeId(answer.try_get_u64_le()?),
+            },
+        };
+        candidacies.insert(group, candidacy);
+    }
+    Ok(Some(candidacies))
+}
+
+/// Campaigns when it is this node's turn. The replica with the longest log goes first, as only that
+/// one is sure to win; among equals the order differs from group to group, so leaders spread.
+async fn campaign(
+    shared: Arc<Shared>,
+    group: Group,
+    lost: NodeId,
+    mut candidacies: BTreeMap<NodeId, Candidacy>,
+) {
+    if !group.is_whole() {
+        return;
+    }
+    let voted = candidacies.values().map(|candidacy| candidacy.ballot).max();
+    candidacies.insert(shared.me, Candidacy::of(&group));
+    let mut line: Vec<NodeId> = group.voters();
+    line.retain(|voter| *voter != lost && candidacies.contains_key(voter));
+    line.sort_unstable();
+    if !line.is_empty() {
+        let first = group.id.0 as usize % line.len();
+        line.rotate_left(first);
+    }
+    // Stable: equals stay in their order.
+    line.sort_by_key(|node| {
+        std::cmp::Reverse(candidacies.get(node).map(|candidacy| candidacy.end))
+    });
+    let turn = line
+        .iter()
+        .position(|node| *node == shared.me)
+        .unwrap_or(line.len());
+    tokio::time::sleep(STAGGER * turn as u32).await;
+    let mut made_way = 0;
+    for _ in 0..ROUNDS {
+        // Somebody else may lead by now.
+        if group.known_leader().is_some_and(|leader| leader != lost) {
+            return;
+        }
+        let Some(ballot) = Ballot::of(&group).await else {
+            return; // the replica has stopped
+        };
+        let latest = voted.map_or(ballot, |voted| voted.max(ballot));
+        if latest.term > made_way && is_under_way(&shared, lost, latest) {
+            made_way = latest.term;
+        } else if let Err(error) = group.raft.trigger().elect(false).await {
+            return tracing::warn!(group = group.id.0, %error, "cannot campaign");
+        }
+        tokio::time::sleep(STAGGER * line.len().max(1) as u32).await;
+    }
+}
+
+/// Whether a vote is for a candidate that may lead at any moment, this node included. Another campaign
+/// would depose it just then, so it gets the time of a round: a node that stops hands its leadership over
+/// before its links break, and votes wait for disks.
+fn is_under_way(shared: &Shared, lost: NodeId, Ballot { candidate, .. }: Ballot) -> bool {
+    candidate != lost && (candidate == shared.me || shared.network.is_up(candidate))
+}
+
+// === impl Candidacy ===
+
+impl Candidacy {
+    /// As the replica published it last.
+    fn of(group: &Group) -> Candidacy {
+        let metrics = group.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        Candidacy {
+            end: metrics.last_log_index.map_or(0, |index| index + 1),
+            ballot: Ballot::from(&metrics.vote),
+        }
+    }
+}
+
+// === impl Ballot ===
+
+impl Ballot {
+    /// As it is once the replica has written what it was about to write, such as a vote. None when it has
+    /// stopped.
+    async fn of(group: &Group) -> Option<Ballot> {
+        let look = |state: &RaftState<TypeConfig>| Ballot::from(state.vote_ref());
+        group.raft.with_raft_state(look).await.ok()
+    }
+}
+
+impl From<&Vote> for Ballot {
+    fn from(vote: &Vote) -> Ballot {
+        Ballot {
+            term: vote.leader_id.term,
+            candidate: NodeId(vote.leader_id.voted_for),
+        }
+    }
+}

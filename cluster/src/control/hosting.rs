@@ -1,0 +1,338 @@
+//! Opens and closes partition replicas as the meta state's placement says.
+//!
+//! The placement is a plan. What a group counts on is its voters, and they follow the plan later, perhaps
+//! much later. So a replica that is to go stays, and is opened again after a restart, until its group has
+//! let it go.
+//!
+//! No replica is opened before the cluster has let this start of the node in: one on an older copy of its data
+//! would vote as if it had never acknowledged what it lacks.
+
+mod eraser;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use openraft::RaftState;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_engine::GroupId;
+use roost_model::{NodeId, PartitionId, SequenceNumber, UnitId};
+use roost_partition::{Partition, PartitionSettings};
+use tokio::sync::watch;
+
+use self::eraser::Eraser;
+use crate::blocking;
+use crate::control::bootstrap;
+use crate::control::divergence;
+use crate::control::membership::leads;
+use crate::ids::{FIRST_UNIT, partition_group};
+use crate::meta::{MetaState, UnitRecord};
+use crate::net::message_kinds;
+use crate::replica::group::{Group, Role};
+use crate::replica::health::ReplicaHealth;
+use crate::replica::hosted_unit::HostedUnit;
+use crate::replica::partition::{Hosted, PartitionHandle};
+use crate::replica::proposer::Proposer;
+use crate::replica::raft::encoding::Malformed;
+use crate::replica::raft::log_store::LogStore;
+use crate::replica::raft::machine::Machine;
+use crate::replica::raft::types::TypeConfig;
+use crate::shared::Shared;
+
+/// How often to look whether a replica that should go may go.
+const RECHECK: Duration = Duration::from_secs(1);
+const ASK_DEADLINE: Duration = Duration::from_millis(500);
+/// A group's second initial member initializes it this much after the first one should have.
+const INITIALIZE_STAGGER: Duration = Duration::from_secs(2);
+/// How long a stopped replica may go on applying entries.
+const LAST_APPLY: Duration = Duration::from_secs(30);
+/// The other nodes open their replicas of a new hub meanwhile; a vote that found none would wait for a timeout.
+const PEERS_OPEN: Duration = Duration::from_millis(200);
+
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut meta = shared.meta_state.clone();
+    let mut tick = tokio::time::interval(RECHECK);
+    let eraser = Eraser::start(&shared);
+    let mut stored = eraser::stored_hubs(&shared).await;
+    loop {
+        shared.update_peers();
+        let state = meta.borrow_and_update().clone();
+        let hosting = shared.hosting.lock().await;
+        eraser.stop_deleted_hubs(&shared, &state).await;
+        if bootstrap::announced(&shared) {
+            shared
+                .last_unit_at_start
+                .get_or_init(|| shared.meta_state().last_unit);
+            for (id, record) in &state.units {
+                let Some(unit) = shared.unit(*id) else {
+                    continue;
+                };
+                match reconcile(&shared, &state, &unit, record).await {
+                    Err(reason) => return shared.fail(reason),
+                    Ok(Presence::Here) => drop(stored.insert(*id)),
+                    Ok(Presence::Gone) => {
+                        if stored.contains(id) && eraser::erase_moved_hub(&shared, *id).await {
+                            stored.remove(id);
+                        }
+                    }
+                }
+            }
+        }
+        drop(hosting);
+        tokio::select! {
+            changed = meta.changed() => if changed.is_err() { return },
+            _ = tick.tick() => {}
+        }
+    }
+}
+
+/// Whether this node has a part in a hub.
+enum Presence {
+    Here,
+    /// It is to have no replica, has none open, and none has a log on its disk.
+    Gone,
+}
+
+/// Fails with the reason why the node must end.
+async fn reconcile(
+    shared: &Arc<Shared>,
+    meta: &MetaState,
+    unit: &HostedUnit,
+    record: &UnitRecord,
+) -> Result<Presence, String> {
+    let stored = LazyLock::new(|| shared.storage.log.groups());
+    let mut presence = Presence::Gone;
+    for number in 0..record.placement.len() {
+        let id = PartitionId(number as u16);
+        let group = partition_group(unit.id, id);
+        let cannot_open = |error| format!("cannot open {}: {error}", meta.group_name(group));
+        let initial = record.initial.get(number).map_or(&[][..], Vec::as_slice);
+        // A first voter that was away until the placement changed has no log yet, and its group still counts on it.
+        let wanted = meta.members(unit.id, id).contains(&shared.me)
+            || (initial.contains(&shared.me)
+                && log_of(shared, group)
+                    .and_then(|log| log.is_new())
+                    .map_err(cannot_open)?);
+        match unit.replica(id) {
+            // One with entries was not let go before the node stopped.
+            None if wanted
+                || (stored.contains(&group)
+                    && !log_of(shared, group).map_err(cannot_open)?.is_empty()) =>
+            {
+                open(shared, unit, id, initial.to_vec())
+                    .await
+                    .map_err(cannot_open)?;
+            }
+            None => continue,
+            Some(partition) if !wanted => close_when_released(shared, unit, partition).await,
+            Some(partition) => begin_if_stranded(shared, unit, &partition, initial)
+                .await
+                .map_err(cannot_open)?,
+        }
+        presence = Presence::Here;
+    }
+    Ok(presence)
+}
+
+pub(crate) fn log_of(shared: &Shared, group: GroupId) -> io::Result<LogStore> {
+    let log = shared.storage.log.group(group).map_err(io::Error::other)?;
+    Ok(LogStore::new(log))
+}
+
+async fn open(
+    shared: &Arc<Shared>,
+    unit: &HostedUnit,
+    id: PartitionId,
+    initial: Vec<NodeId>,
+) -> io::Result<()> {
+    let group_id = partition_group(unit.id, id);
+    let (publish, appended) = watch::channel(SequenceNumber(0));
+    let (meta, hub) = (shared.meta_state.clone(), unit.id);
+    let settings = PartitionSettings {
+        hub_label: Arc::new(move || meta.borrow().hub_label(hub)),
+        on_append: Arc::new(move |next| {
+            publish.send_replace(next);
+        }),
+        newest_level: shared.config.newest_level,
+        ..PartitionSettings::default()
+    };
+    let store = shared.storage.state.clone();
+    let first_event = shared.meta_state().first_events.get(&unit.id).copied();
+    let opened = blocking::run(move || {
+        if let Some(first) = first_event {
+            roost_partition::begin_stream_at(&store, group_id, id, first)?;
+        }
+        Partition::open(store, group_id, id, settings)
+    });
+    let partition = opened.await?.map_err(io::Error::other)?;
+    let reader = partition.reader();
+    let machine = Machine::Partition(Box::new(partition));
+    let group = shared.open_group(group_id, machine).await?;
+    divergence::watch(shared, &group);
+    let proposer = Proposer::start(
+        group.raft.clone(),
+        unit.id,
+        shared.clock.clone(),
+        shared.meta_state.clone(),
+    );
+    tokio::spawn(initialize(shared.me, unit.id, group.clone(), initial));
+    let hosted = Hosted {
+        unit: unit.id,
+        id,
+        group,
+        reader,
+        proposer,
+        appended,
+        health: ReplicaHealth::default(),
+        scrub: Default::default(),
+        opened: tokio::time::Instant::now(),
+    };
+    unit.insert_replica(PartitionHandle {
+        inner: Arc::new(hosted),
+    });
+    Ok(())
+}
+
+/// Starts a brand-new group: the preferred leader does it, the others only if it does not.
+/// All of them would write the same first entry, so a race is harmless.
+async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>) {
+    let turn = initial.iter().position(|node| *node == me);
+    // A replica that was here before, and is back, gets the log from the others.
+    let Some(turn) = turn.filter(|_| group.promised.is_none()) else {
+        return;
+    };
+    if unit != FIRST_UNIT {
+        tokio::time::sleep(PEERS_OPEN).await;
+    }
+    tokio::time::sleep(INITIALIZE_STAGGER * turn as u32).await;
+    if group.raft.is_initialized().await.unwrap_or(true) {
+        return;
+    }
+    let members: BTreeSet<u64> = initial.iter().map(|node| node.get()).collect();
+    if let Err(error) = group.raft.initialize(members).await {
+        tracing::debug!(group = group.id.0, %error, "the group was initialized meanwhile");
+    }
+}
+
+/// A first voter that has voted and has no entry knows no voters, so it stands for no election, and Raft refuses to
+/// initialize it. If its candidate is gone, it gets the first entry behind Raft's back; its vote stays.
+async fn begin_if_stranded(
+    shared: &Arc<Shared>,
+    unit: &HostedUnit,
+    partition: &PartitionHandle,
+    initial: &[NodeId],
+) -> io::Result<()> {
+    let group = &partition.inner.group;
+    if !initial.contains(&shared.me) || !group.log.is_new()? {
+        return Ok(());
+    }
+    let ballot = group.log.vote()?.map(|vote| vote.leader_id);
+    if ballot.is_none_or(|one| one.term == 0 || shared.network.is_up(NodeId(one.voted_for))) {
+        return Ok(());
+    }
+    let name = shared.meta_state().group_name(group.id);
+    tracing::info!(
+        "{name} has lost its first leader before its first entry; beginning its log here"
+    );
+    stop_replica(shared, unit, partition).await;
+    let mut log = log_of(shared, group.id)?;
+    if log.is_new()? {
+        log.begin(initial.iter().map(|node| node.get()).collect())
+            .await?;
+    }
+    open(shared, unit, partition.id(), initial.to_vec()).await
+}
+
+/// Closes a replica once its group no longer counts on it, and removes its data.
+async fn close_when_released(shared: &Shared, unit: &HostedUnit, partition: PartitionHandle) {
+    let group = &partition.inner.group;
+    // A leader that is to go hands over once the others know, and they would wait for long if it just went.
+    if leads(group) {
+        return;
+    }
+    if counts_on(group, shared.me).await && !is_released(shared, &partition).await {
+        return;
+    }
+    let name = shared.meta_state().group_name(group.id);
+    tracing::info!("the replica of {name} has moved away; removing its data");
+    stop_replica(shared, unit, &partition).await;
+    let storage = shared.storage.clone();
+    let id = group.id;
+    let removed = blocking::run(move || {
+        let log = storage.log.group(id).map_err(io::Error::other)?;
+        LogStore::new(log).destroy(&storage.log)?;
+        Partition::destroy(&storage.state, id).map_err(io::Error::other)
+    })
+    .await;
+    if let Ok(Err(error)) = removed {
+        tracing::warn!(%error, "the data of a replica that moved away could not be removed");
+    }
+}
+
+/// Returns when the replica writes no more, so that its data can be removed.
+pub(crate) async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: &PartitionHandle) {
+    let group = &partition.inner.group;
+    unit.remove_replica(partition.id());
+    shared.server.remove(group.id);
+    shared.last_led.lock().remove(&group.id);
+    group.shutdown().await;
+    let dropped = tokio::time::timeout(LAST_APPLY, group.machine_dropped.cancelled());
+    if dropped.await.is_err() {
+        tracing::warn!(
+            group = group.id.0,
+            "a stopped replica is still applying entries"
+        );
+    }
+}
+
+/// Whether `node` is in the group's newest membership, as the local replica knows it. Asks the core: a
+/// replica that was just opened has published nothing yet.
+async fn counts_on(group: &Group, node: NodeId) -> bool {
+    let look = move |state: &RaftState<TypeConfig>| {
+        let newest = state.membership_state.effective();
+        newest.get_node(&node.get()).is_some()
+    };
+    // A stopped replica cannot tell, so its data stays.
+    group.raft.with_raft_state(look).await.unwrap_or(true)
+}
+
+/// Asks the replicas that stay. A replica that leaves is often not told of the membership without it:
+/// the leader stops sending to it with that very entry.
+async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
+    let question = Bytes::copy_from_slice(&partition.inner.group.id.0.to_le_bytes());
+    let meta = shared.meta_state();
+    for node in meta.replicas(partition.unit(), partition.id()) {
+        let call = shared.network.call(
+            *node,
+            message_kinds::RELEASED,
+            question.clone(),
+            ASK_DEADLINE,
+        );
+        if call.await.is_ok_and(|answer| answer[..] == [1]) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Answers such a question: 1 if this node leads the group and has committed a membership without the
+/// caller, else 0.
+pub(crate) fn answer_released(
+    shared: &Shared,
+    caller: NodeId,
+    mut question: Bytes,
+) -> Result<Bytes, Malformed> {
+    let id = GroupId(question.try_get_u32_le()?);
+    let released = shared.group(id).is_some_and(|group| {
+        let leads = matches!(*group.role.borrow(), Role::Leader { .. });
+        let metrics = group.raft.server_metrics();
+        let committed = metrics.borrow_watched().committed_membership_config.clone();
+        let knows = committed.voter_ids().next().is_some();
+        let newest = metrics.borrow_watched().membership_config.clone();
+        let named = [&committed, &newest].map(|known| known.get_node(&caller.get()).is_some());
+        leads && knows && named == [false, false]
+    });
+    Ok(Bytes::from(vec![u8::from(released)]))
+}

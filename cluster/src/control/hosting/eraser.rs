@@ -1,0 +1,111 @@
+//! Stops the replicas of deleted hubs and erases their data, and that of hubs that have moved away.
+//!
+//! The databases say what is left to erase, so a node that was down during the deletion, or crashed in the middle of
+//! it, needs no note of its own.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::UnitId;
+use tokio::sync::watch;
+
+use super::stop_replica;
+use crate::blocking;
+use crate::control::maintenance;
+use crate::ids::partition_of_group;
+use crate::meta::MetaState;
+use crate::replica::storage::Storage;
+use crate::shared::Shared;
+
+const RETRY: Duration = Duration::from_secs(10);
+
+/// Erases in a task of its own, so that other hubs' replicas are opened meanwhile.
+pub(super) struct Eraser {
+    /// A meta state whose deleted hubs have no running replica here.
+    stopped: watch::Sender<Arc<MetaState>>,
+}
+
+impl Eraser {
+    pub(super) fn start(shared: &Arc<Shared>) -> Eraser {
+        let (stopped, states) = watch::channel(Arc::default());
+        shared.spawn(run(shared.storage.clone(), states));
+        Eraser { stopped }
+    }
+
+    /// Must not run while a replica is being opened.
+    pub(super) async fn stop_deleted_hubs(&self, shared: &Shared, meta: &Arc<MetaState>) {
+        let mut deleted: Vec<_> = shared.units.read().values().cloned().collect();
+        deleted.retain(|unit| meta.is_deleted(unit.id));
+        for unit in deleted {
+            unit.mark_deleted();
+            for replica in unit.replicas() {
+                stop_replica(shared, &unit, &replica).await;
+            }
+            shared.units.write().remove(&unit.id);
+        }
+        self.stopped.send_if_modified(|known| {
+            std::mem::replace(known, meta.clone()).revision != meta.revision
+        });
+    }
+}
+
+async fn run(storage: Storage, mut states: watch::Receiver<Arc<MetaState>>) {
+    while states.changed().await.is_ok() {
+        let (storage, meta) = (storage.clone(), states.borrow_and_update().clone());
+        if let Err(error) = blocking::run(move || erase_deleted_hubs(&storage, &meta))
+            .await
+            .flatten()
+        {
+            tracing::warn!(%error, "the data of a deleted hub cannot be erased yet");
+            tokio::time::sleep(RETRY).await;
+            states.mark_changed();
+        }
+    }
+}
+
+fn erase_deleted_hubs(storage: &Storage, meta: &MetaState) -> io::Result<()> {
+    let groups = storage.log.groups();
+    let unit_of = |group| partition_of_group(group).map(|(unit, _)| unit);
+    let mut units: BTreeSet<UnitId> = groups.iter().copied().filter_map(unit_of).collect();
+    units.extend(roost_partition::stored_units(&storage.state).map_err(io::Error::other)?);
+    for unit in units.into_iter().filter(|unit| meta.is_deleted(*unit)) {
+        // First, because its flush also makes the deletion in the meta state durable.
+        roost_partition::destroy_unit(&storage.state, unit).map_err(io::Error::other)?;
+        let mut own = groups.clone();
+        own.retain(|group| unit_of(*group) == Some(unit));
+        storage.log.remove_groups(&own).map_err(io::Error::other)?;
+        tracing::info!(%unit, "the data of a deleted hub is erased");
+    }
+    Ok(())
+}
+
+/// The hubs of which this node may hold data.
+pub(super) async fn stored_hubs(shared: &Shared) -> BTreeSet<UnitId> {
+    let state = shared.storage.state.clone();
+    let stored = blocking::run(move || roost_partition::stored_units(&state)).await;
+    // A database that cannot be read ends the node elsewhere.
+    stored.into_iter().flatten().flatten().collect()
+}
+
+/// Frees the disk space of a hub whose last replica has left this node; false if that has failed. The votes in its logs
+/// stay, as it may come back. Must not run while one of its replicas is being opened.
+pub(super) async fn erase_moved_hub(shared: &Arc<Shared>, unit: UnitId) -> bool {
+    let state = shared.storage.state.clone();
+    let erased = blocking::run(move || {
+        roost_partition::destroy_unit(&state, unit).map_err(io::Error::other)
+    });
+    let hub = shared.meta_state().hub_label(unit);
+    if let Err(error) = erased.await.flatten() {
+        tracing::warn!(hub, %error, "the disk space of a hub that has left is not free yet");
+        return false;
+    }
+    tracing::info!(
+        hub,
+        "the hub has left this node, and its disk space is free"
+    );
+    let node = shared.clone();
+    shared.spawn(async move { maintenance::compact_log(&node).await });
+    true
+}

@@ -1,0 +1,239 @@
+//! Creates and deletes hubs, and changes their certificates and the cluster key.
+//!
+//! A change is answered when every reachable node has applied it, so a new hub can be used at any node, and a
+//! replaced key at none.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use futures::future::join_all;
+use roost_model::{Level, NodeId, Permissions, SharedAccessPolicy, SymmetricKey, UnitId};
+use tokio::time::{sleep, timeout};
+
+use crate::control::propose::{APPLY_TIMEOUT, MetaUnavailable};
+use crate::ids::partition_group;
+use crate::meta::{
+    HubCertificate, MetaCommand, MetaOutcome, MetaRejection, NewUnit, PlacementCommand,
+    UPGRADE_UNFINISHED,
+};
+use crate::net::message_kinds;
+use crate::net::refusal::{MALFORMED, NOT_READY, refused};
+use crate::net::rpc::Refused;
+use crate::shared::{Cluster, Shared};
+
+/// The name of the cluster key in tokens and connection strings.
+pub const CLUSTER_KEY_NAME: &str = "clusteroperator";
+/// How long the partitions of a new hub may take to elect their first leaders.
+pub(crate) const FIRST_ELECTIONS: Duration = Duration::from_secs(10);
+const RECHECK: Duration = Duration::from_millis(50);
+
+/// Why the hubs are as before, or it is not known whether they are.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HubAdminError {
+    /// Nodes may still go back to a release that does not know the change.
+    #[error("{UPGRADE_UNFINISHED}")]
+    UpgradeUnfinished,
+    /// The meta group refused.
+    #[error(transparent)]
+    Rejected(#[from] MetaRejection),
+    /// The meta group did not answer.
+    #[error(transparent)]
+    Unavailable(#[from] MetaUnavailable),
+    /// The nodes cannot do it as they are: one is down, lacks room, or cannot hold an address.
+    #[error("{0}")]
+    Impossible(String),
+}
+
+/// A random key for [`Cluster::set_cluster_key`].
+pub fn new_cluster_key() -> SharedAccessPolicy {
+    SharedAccessPolicy {
+        name: CLUSTER_KEY_NAME.to_owned(),
+        primary: SymmetricKey::from(rand::random::<[u8; 32]>()),
+        secondary: SymmetricKey::from(rand::random::<[u8; 32]>()),
+        permissions: Permissions::ALL,
+    }
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Creates a hub, and waits up to ten seconds for the leaders of its partitions.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when another hub has one of its names or the cluster has no key of its own.
+    pub async fn create_hub(&self, unit: NewUnit) -> Result<UnitId, HubAdminError> {
+        self.create_hub_on(unit, BTreeSet::new()).await
+    }
+
+    /// The same for a hub that lives on these nodes only; on any if there are none.
+    ///
+    /// # Errors
+    /// As [`Cluster::create_hub`], and for unknown or too few nodes.
+    pub async fn create_hub_on(
+        &self,
+        unit: NewUnit,
+        home: BTreeSet<NodeId>,
+    ) -> Result<UnitId, HubAdminError> {
+        let name = unit.settings.configuration.name.clone();
+        self.shared.record_usage().await;
+        let is_up = |node| self.shared.reaches(node);
+        self.shared
+            .meta_state()
+            .check_majorities(&unit, &home, is_up)?;
+        let unit = Box::new(unit);
+        self.change_hubs(if self.shared.meta_state().level >= Level::DOCUMENTS {
+            let first_event = roost_partition::first_event_at(self.clock().now());
+            MetaCommand::Placement(PlacementCommand::CreateNumberedUnit {
+                unit,
+                home,
+                first_event,
+            })
+        } else if home.is_empty() {
+            MetaCommand::CreateUnit(unit)
+        } else {
+            MetaCommand::Placement(PlacementCommand::CreateUnitOn(unit, home))
+        })
+        .await?;
+        let lagging =
+            || MetaUnavailable("the hub was created, but this node has not heard of it".to_owned());
+        let id = self
+            .shared
+            .meta_state()
+            .hub_named(name.as_str())
+            .ok_or_else(lagging)?;
+        if !self.shared.await_leaders(id, FIRST_ELECTIONS).await {
+            tracing::warn!(hub = %name, "some partitions of the new hub have no leader yet");
+        }
+        Ok(id)
+    }
+
+    /// Deletes a hub. Each node erases its data as soon as it hears of it.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as for the first hub.
+    pub async fn delete_hub(&self, id: UnitId) -> Result<(), HubAdminError> {
+        self.change_hubs(MetaCommand::DeleteUnit(id)).await
+    }
+
+    /// Sets or replaces the key that cluster commands need.
+    ///
+    /// # Errors
+    /// [`HubAdminError`].
+    pub async fn set_cluster_key(&self, key: SharedAccessPolicy) -> Result<(), HubAdminError> {
+        self.change_hubs(MetaCommand::SetClusterKey(key)).await
+    }
+
+    /// Sets, replaces or removes a hub's own certificate, which the caller has checked.
+    ///
+    /// # Errors
+    /// [`HubAdminError`].
+    pub async fn set_hub_certificate(
+        &self,
+        id: UnitId,
+        certificate: Option<HubCertificate>,
+    ) -> Result<(), HubAdminError> {
+        self.change_hubs(MetaCommand::SetCertificate(id, certificate))
+            .await
+    }
+
+    /// Adds to a refusal for a name that is taken which hub has it, and how to free it. Only the cluster's operator may
+    /// learn the names of other hubs.
+    pub fn name_the_holder(&self, error: HubAdminError) -> HubAdminError {
+        let HubAdminError::Rejected(MetaRejection::NameTaken(name)) = &error else {
+            return error;
+        };
+        let meta = self.shared.meta_state();
+        match meta.hub_named(name).map(|unit| meta.hub_label(unit)) {
+            Some(holder) if holder != *name => HubAdminError::Impossible(format!(
+                "{error}: it is an alias of {holder}, and `roost hub alias remove {name}` takes it away"
+            )),
+            _ => error,
+        }
+    }
+
+    /// Checks that the cluster works at a level.
+    ///
+    /// # Errors
+    /// [`HubAdminError::UpgradeUnfinished`] if it does not.
+    pub async fn require_level(&self, level: Level) -> Result<(), HubAdminError> {
+        // It may have been raised a moment ago, through another node.
+        match self.shared.await_meta(|meta| meta.level >= level).await {
+            true => Ok(()),
+            false => Err(HubAdminError::UpgradeUnfinished),
+        }
+    }
+
+    pub(crate) async fn change_hubs(&self, command: MetaCommand) -> Result<(), HubAdminError> {
+        let shared = self.shared();
+        match shared.propose_meta(command).await? {
+            MetaOutcome::Rejected(MetaRejection::UpgradeUnfinished) => {
+                return Err(HubAdminError::UpgradeUnfinished);
+            }
+            MetaOutcome::Rejected(rejection) => return Err(rejection.into()),
+            MetaOutcome::Revised(revision) => shared.await_revision_everywhere(revision).await,
+            MetaOutcome::Done => {}
+        }
+        Ok(())
+    }
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// A node that does not answer learns of the change from the log.
+    async fn await_revision_everywhere(&self, revision: u64) {
+        let question = Bytes::copy_from_slice(&revision.to_le_bytes());
+        let meta = self.meta_state();
+        let peers = meta.nodes.keys().filter(|node| self.network.is_up(**node));
+        let ask = |peer| {
+            self.network.call(
+                peer,
+                message_kinds::AWAIT_REVISION,
+                question.clone(),
+                APPLY_TIMEOUT,
+            )
+        };
+        let here = self.await_meta(|meta| meta.revision >= revision);
+        tokio::join!(here, join_all(peers.copied().map(ask)));
+    }
+
+    /// Whether every partition of a hub has a leader with a majority within this time.
+    pub(crate) async fn await_leaders(&self, id: UnitId, limit: Duration) -> bool {
+        timeout(limit, self.until_led(id)).await.is_ok()
+    }
+
+    async fn until_led(&self, id: UnitId) {
+        loop {
+            let meta = self.meta_state();
+            let answers = self
+                .ask_leaders(&meta.nodes.keys().copied().collect())
+                .await;
+            let led: BTreeSet<u32> = answers
+                .iter()
+                .flat_map(|(_, led)| led)
+                .map(|led| led.group)
+                .collect();
+            if meta.placements().all(|(unit, partition, _)| {
+                unit != id || led.contains(&partition_group(unit, partition).0)
+            }) {
+                return;
+            }
+            sleep(RECHECK).await;
+        }
+    }
+}
+
+/// Answers [`message_kinds::AWAIT_REVISION`].
+pub(crate) async fn answer_await_revision(
+    shared: &Shared,
+    mut question: Bytes,
+) -> Result<Bytes, Refused> {
+    let revision = question
+        .try_get_u64_le()
+        .map_err(|error| refused(MALFORMED, error))?;
+    match shared.await_meta(|meta| meta.revision >= revision).await {
+        true => Ok(Bytes::new()),
+        false => Err(refused(NOT_READY, "the node's meta state lags")),
+    }
+}

@@ -1,0 +1,68 @@
+//! Taking a further node in, once it has shown that it is there.
+
+use roost_model::NodeId;
+
+use crate::control::propose::MetaUnavailable;
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection};
+use crate::shared::{Cluster, Shared};
+
+/// Why a node was not taken in.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum JoinError {
+    /// It does not answer at the address, or will not have this cluster.
+    #[error(
+        "node {node} does not answer at {address}: {reason}. Nothing has changed: start it first, and see its log"
+    )]
+    Absent {
+        node: NodeId,
+        address: String,
+        reason: String,
+    },
+    /// The meta group refused.
+    #[error(transparent)]
+    Rejected(MetaRejection),
+    /// The meta group did not answer.
+    #[error(transparent)]
+    Unavailable(MetaUnavailable),
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Takes a node in that runs and can be reached at `address`. Partitions count on their copies, so one that is
+    /// not there would cost them a majority.
+    ///
+    /// # Errors
+    /// [`JoinError`]; unless the meta group did not answer, nothing has changed.
+    pub async fn join_node(&self, node: NodeId, address: String) -> Result<(), JoinError> {
+        let shared = self.shared();
+        if shared.may_be_new(node, &address)
+            && let Err(reason) = shared.network.meet(node, &address).await
+        {
+            return Err(JoinError::Absent {
+                node,
+                address,
+                reason,
+            });
+        }
+        shared.record_usage().await;
+        match self.propose_meta(MetaCommand::Join { node, address }).await {
+            Ok(MetaOutcome::Rejected(rejection)) => Err(JoinError::Rejected(rejection)),
+            Ok(_) => Ok(()),
+            Err(unavailable) => Err(JoinError::Unavailable(unavailable)),
+        }
+    }
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// Whether the command would change anything: the meta group refuses ids that are taken, and finds a node that
+    /// is in as wanted.
+    fn may_be_new(&self, node: NodeId, address: &str) -> bool {
+        let meta = self.meta_state();
+        let known = meta.nodes.get(&node);
+        !meta.retired.contains(&node)
+            && known.is_none_or(|known| !known.has_started() && known.address != address)
+    }
+}

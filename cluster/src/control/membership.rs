@@ -1,0 +1,336 @@
+//! Leaders fit their groups' voters to the placement, and hand leadership to the preferred node.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::{EmptyNode, Instant as _};
+use roost_model::{Incarnation, NodeId};
+use tokio::time::timeout;
+
+use crate::meta::{MetaState, NodeRecord};
+use crate::net::message_kinds;
+use crate::replica::group::{Group, Role};
+use crate::replica::raft::encoding::Malformed;
+use crate::shared::Shared;
+
+const TICK: Duration = Duration::from_millis(500);
+/// A replica may lag this many entries and still be handed leadership.
+pub(crate) const CLOSE_BEHIND: u64 = 64;
+/// The meta group votes with at most this many nodes; the others learn.
+const META_VOTERS: usize = 5;
+/// How long a change of members may take until it is tried again.
+const FIT: Duration = Duration::from_secs(5);
+/// How long a stopping node waits for others to lead.
+const HAND_OVER: Duration = Duration::from_secs(3);
+/// How long it waits for them to know that it is leaving.
+const LEAVING_DEADLINE: Duration = Duration::from_millis(500);
+
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut tick = tokio::time::interval(TICK);
+    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        let meta = shared.meta_state();
+        if meta.retired.contains(&shared.me) {
+            return shared.fail(removed(shared.me));
+        }
+        if let Some(reason) = stopped_replica(&shared) {
+            return shared.fail(reason);
+        }
+        if let Some(group) = shared.meta_group().filter(|group| leads(group)) {
+            let nodes: Vec<NodeId> = meta.nodes.keys().copied().collect();
+            fit_members(&shared, group, &meta_voters(group, &nodes), &nodes).await;
+        }
+        let partitions = shared.partitions();
+        let led = partitions
+            .iter()
+            .filter(|partition| leads(&partition.inner.group));
+        let fits = led.clone().map(async |partition| {
+            let (unit, id) = (partition.unit(), partition.id());
+            let (voters, members) = (meta.replicas(unit, id), meta.members(unit, id));
+            fit_members(&shared, &partition.inner.group, voters, &members).await;
+        });
+        let fits: Vec<_> = fits.collect();
+        let led: Vec<_> = led
+            .map(|partition| {
+                (
+                    &partition.inner.group,
+                    meta.replicas(partition.unit(), partition.id()),
+                )
+            })
+            .collect();
+        join_all(fits).await;
+        let busy = catching_up(&shared, &led);
+        // One at a time: writes wait meanwhile, for longer when there are more.
+        for (group, replicas) in led {
+            if transfer_to_preferred(&shared, group, replicas, &busy).await {
+                break;
+            }
+        }
+    }
+}
+
+/// A removed node hears of it from the others, if not from the log. One that was down at the time,
+/// or was cut off before the entry came, is refused by every peer with that reason.
+pub(crate) async fn watch_expulsion(shared: Arc<Shared>) {
+    let mut expelled = shared.network.expelled();
+    if expelled.wait_for(|expelled| *expelled).await.is_ok() {
+        shared.fail(removed(shared.me));
+    }
+}
+
+fn removed(node: NodeId) -> String {
+    format!("node {node} was removed from the cluster; join under a new id")
+}
+
+/// A replica that met a storage failure, or panicked, has stopped for good: the node must go, so that nobody
+/// counts on it, and start again from what is on its disk.
+fn stopped_replica(shared: &Shared) -> Option<String> {
+    shared.groups().iter().find_map(|group| {
+        let metrics = group.raft.metrics();
+        let state = metrics.borrow_watched().running_state.clone();
+        let error = match state {
+            Err(error) => error.to_string(),
+            Ok(()) if group.has_panicked() => "it has panicked".to_owned(),
+            Ok(()) => return None,
+        };
+        // One that is no longer hosted was stopped on purpose, a moment ago.
+        let id = shared.group(group.id)?.id.0;
+        Some(format!("the replica of group {id} has stopped: {error}"))
+    })
+}
+
+pub(crate) fn leads(group: &Group) -> bool {
+    matches!(*group.role.borrow(), Role::Leader { .. })
+}
+
+/// Keeps the voters there are, and fills up from the lowest ids; an even count gains nothing.
+fn meta_voters(group: &Group, nodes: &[NodeId]) -> Vec<NodeId> {
+    let current = group.voters();
+    let (kept, others): (Vec<NodeId>, Vec<NodeId>) =
+        nodes.iter().partition(|node| current.contains(node));
+    let mut voters: Vec<NodeId> = kept.into_iter().chain(others).take(META_VOTERS).collect();
+    if voters.len().is_multiple_of(2) && voters.len() > 2 {
+        voters.pop();
+    }
+    voters
+}
+
+/// Does what there is to do, as far as the group gets it done in time: one that has no majority at the
+/// moment holds up no other group.
+async fn fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
+    let fitted = timeout(FIT, try_fit_members(shared, group, voters, members));
+    if fitted.await.is_err() {
+        tracing::warn!(group = group.id.0, "voters cannot be changed at the moment");
+    }
+}
+
+/// Adds missing members as learners, promotes them, and drops unwanted ones.
+async fn try_fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
+    if voters.is_empty() {
+        return;
+    }
+    let wanted: BTreeSet<u64> = voters.iter().map(|node| node.get()).collect();
+    let current: BTreeSet<u64> = group.raft.voter_ids().collect();
+    let known: BTreeSet<u64> = current
+        .iter()
+        .copied()
+        .chain(group.raft.learner_ids())
+        .collect();
+    let missing = members.iter().filter(|node| !known.contains(&node.get()));
+    for node in missing.filter(|node| shared.network.is_up(**node)) {
+        tracing::info!(group = group.id.0, %node, "adding a replica");
+        if let Err(error) = group
+            .raft
+            .add_learner(node.get(), EmptyNode {}, false)
+            .await
+        {
+            tracing::warn!(group = group.id.0, %node, %error, "cannot add a replica yet");
+            return;
+        }
+    }
+    let ready = wanted
+        .iter()
+        .all(|id| current.contains(id) || has_log(shared, group, NodeId(*id)));
+    let unwanted: BTreeSet<u64> = known
+        .iter()
+        .copied()
+        .filter(|id| !members.iter().any(|node| node.get() == *id))
+        .collect();
+    if !ready || (has_exactly_voters(group, &wanted) && unwanted.is_empty()) {
+        return;
+    }
+    tracing::info!(group = group.id.0, ?current, ?wanted, "changing the voters");
+    if let Err(error) = group.raft.change_membership(wanted, true).await {
+        tracing::warn!(group = group.id.0, %error, "cannot change the voters yet");
+        return;
+    }
+    if !unwanted.is_empty() {
+        let drop = openraft::ChangeMembers::RemoveNodes(unwanted);
+        if let Err(error) = group.raft.change_membership(drop, false).await {
+            tracing::warn!(group = group.id.0, %error, "cannot drop a replica yet");
+        }
+    }
+}
+
+/// Whether these are the voters, and no others. There are two sets of them while they change, and for ever if
+/// the leader that changed them stopped halfway: the majority of both is needed then.
+fn has_exactly_voters(group: &Group, wanted: &BTreeSet<u64>) -> bool {
+    let metrics = group.raft.server_metrics();
+    let metrics = metrics.borrow_watched();
+    let sets = metrics.membership_config.membership().get_joint_config();
+    matches!(sets.as_slice(), [only] if only == wanted)
+}
+
+/// Whether a node is there and has the log of a group that this node leads.
+pub(crate) fn has_log(shared: &Shared, group: &Group, node: NodeId) -> bool {
+    node == shared.me || (shared.network.is_up(node) && caught_up(group, node.get()))
+}
+
+pub(crate) fn caught_up(group: &Group, node: u64) -> bool {
+    let metrics = group.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let last = metrics.last_log_index.unwrap_or(0);
+    let matched = metrics
+        .replication
+        .as_ref()
+        .and_then(|targets| targets.get(&node));
+    matched
+        .and_then(|matched| matched.as_ref())
+        .is_some_and(|id| id.index + CLOSE_BEHIND >= last)
+}
+
+/// Nodes that are behind in any of the groups that this node leads, and are being sent snapshots perhaps.
+fn catching_up(shared: &Shared, led: &[(&Group, &[NodeId])]) -> BTreeSet<NodeId> {
+    let replicas = led
+        .iter()
+        .flat_map(|(group, replicas)| replicas.iter().map(move |node| (*group, *node)));
+    replicas
+        .filter(|(group, node)| *node != shared.me && !could_lead(shared, group, *node))
+        .map(|(_, node)| node)
+        .collect()
+}
+
+/// Hands leadership to the preferred leader once that one has nothing else to do.
+async fn transfer_to_preferred(
+    shared: &Shared,
+    group: &Group,
+    replicas: &[NodeId],
+    busy: &BTreeSet<NodeId>,
+) -> bool {
+    let (meta, voters) = (shared.meta_state(), group.voters());
+    // A leader that is to go does not wait for the preferred one.
+    let heirs = if replicas.contains(&shared.me) {
+        1
+    } else {
+        replicas.len()
+    };
+    let heir = replicas.iter().take(heirs).find(|node| {
+        **node != shared.me
+            && voters.contains(node)
+            && !busy.contains(node)
+            && is_serving(&meta, **node)
+    });
+    match heir {
+        Some(heir) => transfer(group, *heir).await,
+        None => false,
+    }
+}
+
+/// Whether a voter can take leadership now. What it had before it went away does not count: a node that
+/// has just started takes calls before its replicas are open, and a leader that hands over to
+/// nobody takes no more writes until the others elect.
+fn could_lead(shared: &Shared, group: &Group, voter: NodeId) -> bool {
+    let heard = group.raft.metrics().borrow_watched().heartbeat.clone();
+    let heard = heard.and_then(|heard| heard.get(&voter.get()).copied().flatten());
+    let since_link = heard.zip(shared.network.up_since(voter));
+    since_link.is_some_and(|(heard, up)| heard.elapsed() < up.elapsed())
+        && caught_up(group, voter.get())
+        && !is_leaving(shared, voter)
+}
+
+/// Whether the node said that it stops, and has not started again.
+fn is_leaving(shared: &Shared, node: NodeId) -> bool {
+    let said = shared.leaving.lock().get(&node).copied();
+    said.is_some() && said == shared.network.links().borrow().get(&node).copied()
+}
+
+/// Takes note of what [`announce_leaving`] says.
+pub(crate) fn note_leaving(
+    shared: &Shared,
+    node: NodeId,
+    mut incarnation: Bytes,
+) -> Result<Bytes, Malformed> {
+    let incarnation = Incarnation(incarnation.try_get_u64_le()?);
+    shared.leaving.lock().insert(node, incarnation);
+    Ok(Bytes::new())
+}
+
+/// Tells the others not to hand back what this node hands over.
+async fn announce_leaving(shared: &Shared) {
+    let peers: Vec<NodeId> = shared.network.links().borrow().keys().copied().collect();
+    let incarnation = shared.storage.start.incarnation.get().to_le_bytes();
+    let told = peers.into_iter().map(|peer| {
+        let incarnation = Bytes::copy_from_slice(&incarnation);
+        let network = &shared.network;
+        network.call(peer, message_kinds::LEAVING, incarnation, LEAVING_DEADLINE)
+    });
+    // A peer that misses the call may hand a leadership back; an election follows when it is not taken.
+    join_all(told).await;
+}
+
+fn is_serving(meta: &MetaState, node: NodeId) -> bool {
+    meta.nodes.get(&node).is_some_and(NodeRecord::has_started)
+}
+
+async fn transfer(group: &Group, to: NodeId) -> bool {
+    match group.hand_over(to).await {
+        Ok(()) => true,
+        Err(error) => {
+            tracing::warn!(group = group.id.0, %to, %error, "cannot hand leadership over");
+            false
+        }
+    }
+}
+
+/// Gives every leadership away before the node stops, and waits for the heirs to say that they lead: one that
+/// stops in the middle of an election takes its own vote with it.
+pub(crate) async fn hand_over(shared: &Shared) {
+    announce_leaving(shared).await;
+    if timeout(HAND_OVER, hand_over_in_turn(shared)).await.is_err() {
+        tracing::warn!("stopping without having handed every leadership over");
+    }
+}
+
+/// One after the other, as in [`run`]: a partition's writes wait for its own election then, and not for those of
+/// all. A group that exceeds its time slice is awaited after the others.
+async fn hand_over_in_turn(shared: &Shared) {
+    let led: Vec<Group> = shared.groups().into_iter().filter(leads).collect();
+    let share = HAND_OVER / (led.len() as u32 + 1);
+    let mut late = Vec::new();
+    for group in led {
+        let heir = group
+            .voters()
+            .into_iter()
+            .find(|node| *node != shared.me && could_lead(shared, &group, *node));
+        if let Some(heir) = heir
+            && transfer(&group, heir).await
+            && timeout(share, has_successor(&group)).await.is_err()
+        {
+            late.push(group);
+        }
+    }
+    join_all(late.iter().map(has_successor)).await;
+}
+
+/// Waits until another replica leads.
+async fn has_successor(group: &Group) {
+    let mut role = group.role.clone();
+    let follows = |role: &Role| matches!(role, Role::Follower { leader: Some(_) });
+    // A replica that has stopped says nothing more.
+    let _ = role.wait_for(follows).await;
+}

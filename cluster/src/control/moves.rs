@@ -1,0 +1,231 @@
+//! Moves a hub to other nodes while it serves.
+//!
+//! ```text
+//!  copying     the new nodes learn every partition, at a limited rate      abort: they drop what they have
+//!  switching   the placement is the new one; voters, then leaders follow   the old nodes learn on
+//!  addresses   each moves to a new node, so a device reconnects once
+//!  (end)       the old nodes drop their replicas, and free the disk space
+//! ```
+//!
+//! The meta state holds the phase, and [`hosting`](crate::control::hosting) and [`membership`](crate::control::membership) follow it as
+//! they follow any placement. The meta leader only ends a phase when the partitions' leaders report its work as done.
+//! So the death of any node delays a move and loses nothing of it.
+
+mod progress;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_engine::GroupId;
+use roost_model::{Level, NodeId, UnitId};
+
+pub use self::progress::MoveProgress;
+use crate::control::hub_admin::HubAdminError;
+use crate::control::membership::leads;
+use crate::control::usage::NodeUsage;
+use crate::ids::partition_of_group;
+use crate::meta::{MetaCommand, MetaOutcome, MetaState, Move, MovePhase, PlacementCommand};
+use crate::shared::{Cluster, Shared};
+
+/// Bytes a second that a new node takes in, unless the operator says otherwise.
+pub const DEFAULT_MOVE_RATE: u64 = 50_000_000;
+/// A new node needs this much more room than the replicas have that it gets.
+const HEADROOM: f64 = 1.1;
+/// For elections that are under way when a move is asked for.
+const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
+const TICK: Duration = Duration::from_millis(250);
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Begins to move a hub to these nodes, or to spread it over all if there are none. Each new node takes in `rate`
+    /// bytes a second at most. A hub that lives on these nodes already is only confined to them.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when a new node is down, lacks room, or none could hold an address of the hub.
+    pub async fn begin_move(
+        &self,
+        unit: UnitId,
+        to: BTreeSet<NodeId>,
+        rate: u64,
+    ) -> Result<(), HubAdminError> {
+        let shared = self.shared();
+        self.require_level(Level::MOVES).await?;
+        shared.record_usage().await;
+        let mut planned = MetaState::clone(&shared.meta_state());
+        if planned.would_only_confine(unit, &to) {
+            return self
+                .change_hubs(MetaCommand::Placement(PlacementCommand::SetHome(unit, to)))
+                .await;
+        }
+        let command = MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate });
+        planned.try_apply(command.clone())?;
+        if !shared.await_leaders(unit, LEADERS_TIMEOUT).await {
+            return Err(HubAdminError::Impossible(format!(
+                "some partitions of {} have no leader, and only a leader can copy one: `roost cluster status` says what to do",
+                planned.hub_label(unit)
+            )));
+        }
+        if let Some(moving) = &planned.moving {
+            check_room(&planned, moving, &shared.ask_usage(Some(unit)).await)?;
+            if !moving.to.is_empty() {
+                for (ip, _) in planned.addresses_of(unit) {
+                    shared.able_holders(ip, &moving.to).await?;
+                }
+            }
+        }
+        self.change_hubs(command).await
+    }
+
+    /// Changes the bytes a second of a move that is under way.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when the hub is not moving.
+    pub async fn set_move_rate(&self, unit: UnitId, rate: u64) -> Result<(), HubAdminError> {
+        self.change_hubs(MetaCommand::Placement(PlacementCommand::SetRate(
+            unit, rate,
+        )))
+        .await
+    }
+
+    /// Gives a move up. The new nodes drop what they have.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as when the move has switched.
+    pub async fn abort_move(&self, unit: UnitId) -> Result<(), HubAdminError> {
+        self.change_hubs(MetaCommand::Placement(PlacementCommand::AbortMove(unit)))
+            .await
+    }
+
+    /// How far a hub's move is; none if it is not moving.
+    pub async fn move_progress(&self, unit: UnitId) -> Option<MoveProgress> {
+        self.shared().meta_state().move_of(unit)?;
+        let usage = self.shared().ask_usage(Some(unit)).await;
+        let meta = self.shared().meta_state();
+        Some(MoveProgress::of(&meta, meta.move_of(unit)?, &usage))
+    }
+}
+
+fn check_room(
+    meta: &MetaState,
+    moving: &Move,
+    usage: &BTreeMap<NodeId, NodeUsage>,
+) -> Result<(), HubAdminError> {
+    let copies = progress::copies(meta, moving, usage);
+    let targets = copies
+        .iter()
+        .map(|copy| copy.node)
+        .chain(moving.to.iter().copied());
+    for node in targets.collect::<BTreeSet<_>>() {
+        let Some(report) = usage.get(&node) else {
+            return Err(HubAdminError::Impossible(format!(
+                "node {node} does not answer: bring it back, or move the hub to other nodes"
+            )));
+        };
+        let own = copies.iter().filter(|copy| copy.node == node);
+        let needed = own.map(|copy| copy.bytes).sum::<f64>() * HEADROOM;
+        if report.free_bytes < needed {
+            let [needed, free] = [needed, report.free_bytes].map(|bytes| (bytes / 1e6).round());
+            return Err(HubAdminError::Impossible(format!(
+                "node {node} has no room for the hub: it needs {needed} MB, and {free} MB are free"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The rate limit for a group's data, while a move copies it to this node.
+pub(crate) fn copy_rate(shared: &Shared, group: GroupId) -> Option<u64> {
+    let (unit, partition) = partition_of_group(group)?;
+    let meta = shared.meta_state.borrow();
+    let moving = meta
+        .move_of(unit)
+        .filter(|moving| moving.phase == MovePhase::Copying)?;
+    (!meta.replicas(unit, partition).contains(&shared.me)).then_some(moving.rate)
+}
+
+/// Ends the phases of moves, while this node leads the meta group.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut meta = shared.meta_state.clone();
+    while meta.wait_for(|meta| meta.moving.is_some()).await.is_ok() {
+        if shared.meta_group().is_some_and(leads) {
+            advance(&shared).await;
+        }
+        tokio::time::sleep(TICK).await;
+    }
+}
+
+async fn advance(shared: &Shared) {
+    let meta = shared.meta_state();
+    let Some(moving) = &meta.moving else { return };
+    let is_done = match moving.phase {
+        MovePhase::Addresses => shared.bring_addresses_home(moving.unit).await,
+        _ => MoveProgress::of(&meta, moving, &shared.ask_usage(Some(moving.unit)).await)
+            .is_phase_done(),
+    };
+    if !is_done {
+        return;
+    }
+    let (id, phase) = (moving.id, moving.phase);
+    let ended = shared.propose_meta(MetaCommand::Placement(PlacementCommand::EndPhase {
+        id,
+        phase,
+    }));
+    if let Ok(MetaOutcome::Revised(_)) = ended.await {
+        let step = match phase {
+            MovePhase::Copying => "the new nodes have all partitions; switching to them",
+            MovePhase::Switching => "the new nodes lead and vote; moving the addresses",
+            MovePhase::Addresses => "the hub has moved; the old nodes drop its data",
+        };
+        tracing::info!(hub = meta.hub_label(moving.unit), "{step}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::usage::ReplicaUsage;
+    use crate::meta::samples::{nodes, with_spare_nodes};
+
+    #[test]
+    fn a_new_node_that_is_away_or_lacks_room_is_named() {
+        let (mut meta, unit) = (with_spare_nodes(), UnitId(1));
+        let begin = PlacementCommand::BeginMove {
+            unit,
+            to: nodes(&[3, 4, 5]),
+            rate: 1,
+        };
+        meta.try_apply(MetaCommand::Placement(begin)).unwrap();
+        let replica = |partition| ReplicaUsage {
+            partition,
+            bytes: 500e6,
+            ..ReplicaUsage::default()
+        };
+        // Node 3 has its replicas already, and needs no room.
+        let old = NodeUsage {
+            replicas: vec![replica(0), replica(1)],
+            ..NodeUsage::default()
+        };
+        let mut usage = BTreeMap::from([(NodeId(3), old)]);
+        let mut check = |node, free_bytes| {
+            usage.insert(
+                NodeId(node),
+                NodeUsage {
+                    free_bytes,
+                    ..NodeUsage::default()
+                },
+            );
+            check_room(&meta, meta.moving.as_ref().unwrap(), &usage)
+                .map_err(|error| error.to_string())
+        };
+        assert!(
+            check(4, 2e9)
+                .unwrap_err()
+                .starts_with("node 5 does not answer")
+        );
+        let refusal = "node 5 has no room for the hub: it needs 1100 MB, and 1050 MB are free";
+        assert_eq!(check(5, 1.05e9), Err(refusal.to_owned()));
+        assert_eq!(check(5, 1.2e9), Ok(()));
+    }
+}

@@ -1,0 +1,128 @@
+//! How far a move is, by the reports of the nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use roost_model::{NodeId, PartitionId};
+use serde::{Deserialize, Serialize};
+
+use crate::control::usage::{Lead, NodeUsage, ReplicaUsage};
+use crate::meta::{MetaState, Move, MovePhase};
+
+type Reports = BTreeMap<NodeId, NodeUsage>;
+
+/// How far a move is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MoveProgress {
+    /// The hub's future nodes; empty for all.
+    pub to: Vec<u64>,
+    /// The phase that is under way.
+    pub phase: MovePhase,
+    /// Bytes a second that each new node takes in at most.
+    pub rate: u64,
+    /// The hub's partitions.
+    pub partitions: usize,
+    /// Those that are through this phase.
+    pub partitions_done: usize,
+    /// About how many bytes the new nodes need, together; 0 once they have them.
+    pub bytes: u64,
+    /// About how many of them they have.
+    pub bytes_done: u64,
+    /// What holds the move up, if anything does.
+    pub waiting_for: Vec<String>,
+}
+
+/// A replica that a move makes.
+pub(super) struct NewReplica {
+    pub(super) node: NodeId,
+    pub(super) bytes: f64,
+    bytes_done: f64,
+}
+
+impl MoveProgress {
+    pub(super) fn of(meta: &MetaState, moving: &Move, reports: &Reports) -> MoveProgress {
+        let is_copying = moving.phase == MovePhase::Copying;
+        let mut waiting_for = BTreeSet::new();
+        let mut partitions_done = 0;
+        for (number, learners) in (0..).zip(&moving.learners) {
+            let wanted = match is_copying {
+                true => learners,
+                false => meta.replicas(moving.unit, PartitionId(number)),
+            };
+            let wanted: BTreeSet<NodeId> = wanted.iter().copied().collect();
+            let away = wanted.iter().filter(|node| !reports.contains_key(node));
+            waiting_for.extend(away.map(|node| format!("node {node}, which does not answer")));
+            let Some((leader, lead)) = leader_of(number, reports) else {
+                waiting_for.insert(format!("a leader of partition {number}"));
+                continue;
+            };
+            partitions_done += usize::from(match is_copying {
+                true => wanted.is_subset(&lead.caught_up),
+                false => lead.voters == wanted && wanted.contains(&leader),
+            });
+        }
+        let copies = match is_copying {
+            true => copies(meta, moving, reports),
+            false => Vec::new(),
+        };
+        if moving.phase == MovePhase::Addresses {
+            let home = meta.nodes_of(moving.unit);
+            let behind = meta.addresses_of(moving.unit);
+            let behind = behind.filter(|(_, record)| !home.contains(&record.holder));
+            waiting_for.extend(behind.map(|(ip, _)| format!("a new node to take {ip}")));
+        }
+        MoveProgress {
+            to: moving.to.iter().map(|node| node.get()).collect(),
+            phase: moving.phase,
+            rate: moving.rate,
+            partitions: moving.learners.len(),
+            partitions_done,
+            bytes: copies.iter().map(|copy| copy.bytes as u64).sum(),
+            bytes_done: copies.iter().map(|copy| copy.bytes_done as u64).sum(),
+            waiting_for: waiting_for.into_iter().collect(),
+        }
+    }
+
+    pub(super) fn is_phase_done(&self) -> bool {
+        self.partitions_done == self.partitions
+    }
+}
+
+/// The replicas that a move which is copying makes, each as large as its partition's largest.
+pub(super) fn copies(meta: &MetaState, moving: &Move, reports: &Reports) -> Vec<NewReplica> {
+    let mut copies = Vec::new();
+    for (number, learners) in (0..).zip(&moving.learners) {
+        let present = meta.replicas(moving.unit, PartitionId(number));
+        let bytes = replicas(number, reports)
+            .map(|(_, replica)| replica.bytes)
+            .fold(0.0, f64::max);
+        let lead = leader_of(number, reports).map(|(_, lead)| lead);
+        for node in learners.iter().filter(|node| !present.contains(node)) {
+            let own = replicas(number, reports).find(|(at, _)| at == node);
+            let bytes_done = match lead.is_some_and(|lead| lead.caught_up.contains(node)) {
+                true => bytes,
+                false => own.map_or(0.0, |(_, own)| own.bytes.max(own.received_bytes).min(bytes)),
+            };
+            copies.push(NewReplica {
+                node: *node,
+                bytes,
+                bytes_done,
+            });
+        }
+    }
+    copies
+}
+
+fn replicas(partition: u16, reports: &Reports) -> impl Iterator<Item = (NodeId, &ReplicaUsage)> {
+    let all = reports
+        .iter()
+        .flat_map(|(node, report)| report.replicas.iter().map(|replica| (*node, replica)));
+    all.filter(move |(_, replica)| replica.partition == partition)
+}
+
+/// None also while a deposed leader still claims to lead.
+fn leader_of(partition: u16, reports: &Reports) -> Option<(NodeId, &Lead)> {
+    let mut leaders = replicas(partition, reports)
+        .filter_map(|(node, replica)| Some((node, replica.lead.as_ref()?)));
+    leaders.next().filter(|_| leaders.next().is_none())
+}

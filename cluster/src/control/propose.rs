@@ -1,0 +1,173 @@
+//! Proposals to the meta group, from any node.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use openraft::errors::{ClientWriteError, RaftError};
+use roost_model::{NodeId, codec};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::meta::{
+    MetaCommand, MetaOutcome, MetaRejection, MetaState, decode_command, encode_command,
+};
+use crate::net::message_kinds;
+use crate::net::refusal::{MALFORMED, NOT_LEADER, NOT_READY, UNCERTAIN, refused};
+use crate::net::rpc::{CallError, Refused};
+use crate::replica::proposer::MAX_PROPOSAL_BYTES;
+use crate::replica::raft::types::{Proposal, Reply};
+use crate::shared::{Cluster, Shared};
+
+const VERSION: u8 = 1;
+const DEADLINE: Duration = Duration::from_secs(10);
+/// How long one node may take to answer.
+const ASK: Duration = Duration::from_secs(3);
+/// How long a node may take to apply a committed change.
+pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY: Duration = Duration::from_millis(50);
+
+/// The meta group did not answer in time, or it is not known whether it did what was asked.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the cluster has no leader at the moment: {0}")]
+pub struct MetaUnavailable(pub(crate) String);
+
+/// Why one attempt came to nothing.
+enum Failure {
+    /// Nothing was written.
+    NotDone(String),
+    /// It may have been written.
+    Unknown(String),
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Proposes to the meta group, wherever its leader is.
+    ///
+    /// # Errors
+    /// [`MetaUnavailable`] when no leader was reached within ten seconds, or one was lost while it wrote. The
+    /// command may have been written then; meta commands can be repeated.
+    pub async fn propose_meta(&self, command: MetaCommand) -> Result<MetaOutcome, MetaUnavailable> {
+        self.shared().propose_meta(command).await
+    }
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// Whether this node's meta state meets a condition within [`APPLY_TIMEOUT`].
+    pub(crate) async fn await_meta(&self, condition: impl Fn(&MetaState) -> bool) -> bool {
+        let mut meta = self.meta_state.clone();
+        let met = timeout(APPLY_TIMEOUT, meta.wait_for(|meta| condition(meta))).await;
+        matches!(met, Ok(Ok(_)))
+    }
+
+    /// The one way into the meta group's log, so the one place that checks a command's level and size.
+    pub(crate) async fn propose_meta(
+        &self,
+        command: MetaCommand,
+    ) -> Result<MetaOutcome, MetaUnavailable> {
+        // The level may have been raised a moment ago, through another node.
+        if !self
+            .await_meta(|meta| command.is_allowed_at(meta.level))
+            .await
+        {
+            return Ok(MetaOutcome::Rejected(MetaRejection::UpgradeUnfinished));
+        }
+        if let Err(refusal) = self.meta_state().check_growth_before_upgrade(&command) {
+            return Ok(MetaOutcome::Rejected(refusal));
+        }
+        let payload = encode_command(&command);
+        if payload.len() > MAX_PROPOSAL_BYTES {
+            return Ok(MetaOutcome::Rejected(MetaRejection::CommandTooLarge(
+                payload.len(),
+            )));
+        }
+        let deadline = Instant::now() + DEADLINE;
+        // Why an earlier attempt may have been written.
+        let mut doubt = None;
+        loop {
+            // A leader that has lost its majority waits for it, and would for ever.
+            let proposed = self.propose_meta_once(payload.clone());
+            let reason = match timeout_at(deadline, proposed).await {
+                Err(_) => "no majority has confirmed it".to_owned(),
+                Ok(Ok(bytes)) => {
+                    let decoded = codec::decode::<MetaOutcome>(VERSION, &bytes);
+                    let (_, outcome) =
+                        decoded.map_err(|error| MetaUnavailable(error.to_string()))?;
+                    return match (outcome, doubt) {
+                        // Refused perhaps because it was done before.
+                        (MetaOutcome::Rejected(_), Some(reason)) => Err(MetaUnavailable(reason)),
+                        (outcome, _) => Ok(outcome),
+                    };
+                }
+                Ok(Err(Failure::NotDone(reason))) => reason,
+                Ok(Err(Failure::Unknown(reason))) => {
+                    doubt = Some(reason.clone());
+                    reason
+                }
+            };
+            if Instant::now() >= deadline {
+                return Err(MetaUnavailable(reason));
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+    }
+
+    /// Asks the leader that this node knows of, and then every reachable peer. A leader that does not know
+    /// where this node is now cannot tell it that it leads.
+    async fn propose_meta_once(&self, payload: Bytes) -> Result<Bytes, Failure> {
+        let leader = self.meta_group().and_then(|group| group.known_leader());
+        let peers: Vec<NodeId> = self.network.links().borrow().keys().copied().collect();
+        let others = peers.into_iter().filter(|peer| Some(*peer) != leader);
+        let mut reason = "no leader is known".to_owned();
+        for node in leader.into_iter().chain(others) {
+            let answer = if node == self.me {
+                self.propose_meta_here(payload.clone())
+                    .await
+                    .map_err(CallError::from)
+            } else {
+                self.network
+                    .call(node, message_kinds::META_PROPOSE, payload.clone(), ASK)
+                    .await
+            };
+            match answer {
+                Ok(answer) => return Ok(answer),
+                Err(error) if is_harmless(&error) => reason = error.to_string(),
+                Err(error) => return Err(Failure::Unknown(error.to_string())),
+            }
+        }
+        Err(Failure::NotDone(reason))
+    }
+
+    /// Proposes to the local replica, which must lead.
+    pub(crate) async fn propose_meta_here(&self, payload: Bytes) -> Result<Bytes, Refused> {
+        let group = self
+            .meta_group()
+            .ok_or_else(|| refused(NOT_READY, "starting"))?;
+        // A node ends when it cannot apply an entry of the log.
+        let command = decode_command(self.config.newest_level, &payload)
+            .map_err(|error| refused(MALFORMED, error))?;
+        if !command.is_allowed_at(self.meta_state().level) {
+            return Err(refused(NOT_READY, "the cluster's upgrade is not finished"));
+        }
+        match group.raft.client_write(Proposal(payload)).await {
+            Ok(response) => match response.data {
+                Reply::Meta(outcome) => Ok(codec::encode(VERSION, &outcome).into()),
+                _ => Err(refused(UNCERTAIN, "the entry was not a command")),
+            },
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
+                Err(refused(NOT_LEADER, "not the leader of the meta group"))
+            }
+            Err(error) => Err(refused(UNCERTAIN, error)),
+        }
+    }
+}
+
+/// Whether nothing was written for certain.
+fn is_harmless(error: &CallError) -> bool {
+    match error {
+        CallError::Unreachable | CallError::TooLarge(_) => true,
+        CallError::Refused { code, .. } => *code != UNCERTAIN,
+        CallError::TimedOut | CallError::Closed => false,
+    }
+}

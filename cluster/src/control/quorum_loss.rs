@@ -1,0 +1,114 @@
+//! Finds the partitions that cannot elect a leader while the nodes that are down stay so.
+
+use std::collections::BTreeSet;
+
+use roost_model::{NodeId, PartitionId, UnitId};
+
+use crate::control::report::Reports;
+use crate::ids::partition_group;
+use crate::meta::MetaState;
+use crate::replica::confirm::is_majority;
+
+/// A partition whose running voters are no majority.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct QuorumLoss {
+    pub(crate) unit: UnitId,
+    pub(crate) partition: PartitionId,
+    /// The nodes that are down and may hold a replica.
+    pub(crate) down: BTreeSet<NodeId>,
+}
+
+impl QuorumLoss {
+    /// Goes by the voters that the best running replica knows, and by the placement where none runs.
+    pub(crate) fn find(meta: &MetaState, reports: &Reports) -> Vec<QuorumLoss> {
+        let running = BTreeSet::from_iter(reports.running().into_iter().map(NodeId::get));
+        let losses = meta.placements().filter_map(|(unit, partition, _)| {
+            let members =
+                BTreeSet::from_iter(meta.members(unit, partition).into_iter().map(NodeId::get));
+            let best = reports.best(partition_group(unit, partition));
+            let voters = best
+                .map(|(_, best)| best.voters.as_slice())
+                .unwrap_or_default();
+            // A node that runs and has not answered may have the replicas that are missing here.
+            let is_unknown = members
+                .iter()
+                .any(|id| running.contains(id) && !reports.0.contains_key(&NodeId(*id)));
+            if is_majority(voters, &running)
+                || (best.is_none() && (is_unknown || is_beginning(meta, unit, partition, &running)))
+            {
+                return None;
+            }
+            let holders = voters.iter().flatten().chain(&members);
+            let down = holders
+                .filter(|id| !running.contains(id))
+                .copied()
+                .map(NodeId);
+            Some(QuorumLoss {
+                unit,
+                partition,
+                down: down.collect(),
+            })
+        });
+        losses.collect()
+    }
+}
+
+/// Whether the first voters of a partition without any log run, and are about to begin it.
+fn is_beginning(
+    meta: &MetaState,
+    unit: UnitId,
+    partition: PartitionId,
+    running: &BTreeSet<u64>,
+) -> bool {
+    let initial = meta
+        .units
+        .get(&unit)
+        .and_then(|hub| hub.initial.get(usize::from(partition.get())));
+    let placed = meta.replicas(unit, partition);
+    let voters = BTreeSet::from_iter(placed.iter().map(|node| node.get()));
+    initial.is_some_and(|initial| initial == placed) && is_majority(&[voters], running)
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_partition::Position;
+
+    use super::*;
+    use crate::control::report::{NodeReport, ReplicaReport};
+    use crate::meta::samples::{nodes, with_spare_nodes};
+
+    /// These nodes run; the first ones have a replica of every partition, whose voters are 1, 2 and 3.
+    fn find(running: &[u64], with_replicas: usize) -> Vec<BTreeSet<NodeId>> {
+        let meta = with_spare_nodes();
+        let mut reports = Reports::default();
+        for (place, node) in running.iter().enumerate() {
+            let replica = || ReplicaReport {
+                last: Some(Position { index: 9, term: 1 }),
+                voters: vec![[1, 2, 3].into()],
+                ..ReplicaReport::default()
+            };
+            let groups = meta.partition_groups().filter(|_| place < with_replicas);
+            let replicas = groups.map(|group| (group.0, replica())).collect();
+            reports.0.insert(
+                NodeId(*node),
+                NodeReport {
+                    replicas,
+                    ..NodeReport::default()
+                },
+            );
+        }
+        QuorumLoss::find(&meta, &reports)
+            .into_iter()
+            .map(|loss| loss.down)
+            .collect()
+    }
+
+    #[test]
+    fn the_voters_of_a_partition_count_and_not_the_nodes_of_the_cluster() {
+        assert_eq!(find(&[1, 2], 2), []);
+        assert_eq!(find(&[1, 4, 5, 6], 1), vec![nodes(&[2, 3]); 4]);
+        assert_eq!(find(&[4, 5, 6], 0), vec![nodes(&[1, 2, 3]); 4]);
+        // The hubs were created a moment ago.
+        assert_eq!(find(&[1, 2, 3], 0), []);
+    }
+}

@@ -1,0 +1,52 @@
+//! The certificates that the nodes show to clients. Each node has its own files, so each has to be asked.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use roost_model::{Level, NodeId, Timestamp, codec};
+
+use crate::net::message_kinds::SERVER_CERTIFICATES;
+use crate::shared::{Cluster, Shared};
+
+const VERSION: u8 = 1;
+/// Nodes whose release does not know this level are not asked.
+const SINCE: Level = Level::HUBS;
+const DEADLINE: Duration = Duration::from_secs(2);
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Sets the subject and the end of each certificate that this node shows to clients.
+    pub fn publish_server_certificates(&self, certificates: Vec<(String, Timestamp)>) {
+        *self.shared().server_certificates.lock() = certificates;
+    }
+
+    /// The certificates that the other nodes have published. Leaves out nodes of earlier releases, and those that do
+    /// not answer within two seconds.
+    pub async fn peer_server_certificates(&self) -> BTreeMap<NodeId, Vec<(String, Timestamp)>> {
+        let shared = self.shared();
+        let meta = shared.meta_state();
+        let answers = join_all(meta.nodes.keys().map(|node| ask_peer(shared, *node))).await;
+        let answers = meta.nodes.keys().zip(answers);
+        answers
+            .filter_map(|(node, answer)| Some((*node, answer?)))
+            .collect()
+    }
+}
+
+async fn ask_peer(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestamp)>> {
+    let network = &shared.network;
+    if node == shared.me || network.newest_level(node)? < SINCE {
+        return None;
+    }
+    let call = network.call(node, SERVER_CERTIFICATES, Bytes::new(), DEADLINE);
+    let (_, certificates) = codec::decode(VERSION, &call.await.ok()?).ok()?;
+    Some(certificates)
+}
+
+/// Answers [`SERVER_CERTIFICATES`].
+pub(crate) fn answer_own(shared: &Shared) -> Bytes {
+    codec::encode(VERSION, &*shared.server_certificates.lock()).into()
+}

@@ -1,0 +1,161 @@
+//! Finishing an upgrade: from then on the cluster uses what only the new release knows.
+//!
+//! ```text
+//!  all nodes run the old release   level 1
+//!  one after the other is replaced level 1, and each may go back
+//!  `roost cluster upgrade`         every node is there and knows level 2? ─► level 2, and none may go back
+//! ```
+
+use std::collections::BTreeSet;
+
+use roost_model::{Level, NodeId};
+
+use crate::control::propose::MetaUnavailable;
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
+use crate::shared::{Cluster, Shared};
+
+/// Why the cluster stays at its level.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UpgradeError {
+    /// Nodes run an older release.
+    #[error("{} an older release: upgrade {} first", name(.0, "runs", "run"), them(.0))]
+    Older(BTreeSet<NodeId>),
+    /// Nodes cannot be reached, so their release is not known.
+    #[error(
+        "{} be reached, so nobody can tell which release {}: bring {} back, or remove {}",
+        name(.0, "cannot", "cannot"), if .0.len() == 1 { "it runs" } else { "they run" }, them(.0), them(.0)
+    )]
+    Away(BTreeSet<NodeId>),
+    /// The meta group refused.
+    #[error(transparent)]
+    Rejected(MetaRejection),
+    /// The meta group did not answer.
+    #[error(transparent)]
+    Unavailable(MetaUnavailable),
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Raises the cluster to the highest level that this release knows, once every node knows it. From then on no
+    /// node can go back to the release before. Gives the level at which the cluster works.
+    ///
+    /// # Errors
+    /// [`UpgradeError`]; the level has not changed then, or it is not known whether it has.
+    pub async fn finish_upgrade(&self) -> Result<Level, UpgradeError> {
+        self.shared().finish_upgrade().await
+    }
+}
+
+// === impl Shared ===
+
+impl Shared {
+    pub(crate) async fn finish_upgrade(&self) -> Result<Level, UpgradeError> {
+        let meta = self.meta_state();
+        let level = self.config.newest_level;
+        if meta.level >= level {
+            return Ok(meta.level);
+        }
+        let known = |node| match node == self.me {
+            true => Some(level),
+            false => self.network.newest_level(node),
+        };
+        let asked = require_level(&meta, level, known)?;
+        match self.propose_meta(MetaCommand::Raise { level, asked }).await {
+            Ok(MetaOutcome::Rejected(rejection)) => Err(UpgradeError::Rejected(rejection)),
+            Ok(_) => {
+                tracing::info!(%level, "the upgrade is finished; no node can go back to the release before");
+                Ok(level)
+            }
+            Err(unavailable) => Err(UpgradeError::Unavailable(unavailable)),
+        }
+    }
+}
+
+/// The nodes of the roster, if all know the level. One that never started is not waited for: an older release is
+/// refused then.
+fn require_level(
+    meta: &MetaState,
+    level: Level,
+    known: impl Fn(NodeId) -> Option<Level>,
+) -> Result<BTreeSet<NodeId>, UpgradeError> {
+    let (mut older, mut away) = (BTreeSet::new(), BTreeSet::new());
+    for (node, record) in &meta.nodes {
+        match known(*node) {
+            Some(newest) if newest < level => drop(older.insert(*node)),
+            None if record.has_started() => drop(away.insert(*node)),
+            _ => {}
+        }
+    }
+    if !older.is_empty() {
+        return Err(UpgradeError::Older(older));
+    }
+    if !away.is_empty() {
+        return Err(UpgradeError::Away(away));
+    }
+    Ok(meta.nodes.keys().copied().collect())
+}
+
+/// `node 2 runs`, `nodes 2, 3 run`.
+fn name(nodes: &BTreeSet<NodeId>, one: &str, several: &str) -> String {
+    let ids: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+    match ids.as_slice() {
+        [id] => format!("node {id} {one}"),
+        ids => format!("nodes {} {several}", ids.join(", ")),
+    }
+}
+
+fn them(nodes: &BTreeSet<NodeId>) -> &'static str {
+    if nodes.len() == 1 { "it" } else { "them" }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::{Incarnation, Timestamp};
+
+    use super::*;
+    use crate::meta::NodeRecord;
+    use crate::meta::start::Start;
+
+    /// Nodes 1 to 3 have been started, node 4 has only joined.
+    fn meta() -> MetaState {
+        let record = |starts| NodeRecord {
+            address: String::new(),
+            start: Start {
+                incarnation: Incarnation(starts),
+                ..Start::default()
+            },
+            announced_at: Timestamp(0),
+        };
+        let nodes = [(1, 1), (2, 5), (3, 1), (4, 0)];
+        MetaState {
+            nodes: nodes
+                .map(|(id, starts)| (NodeId(id), record(starts)))
+                .into(),
+            ..MetaState::default()
+        }
+    }
+
+    fn asked(levels: [Option<u8>; 4]) -> Result<BTreeSet<NodeId>, String> {
+        let known = |node: NodeId| levels[node.get() as usize - 1].map(Level);
+        require_level(&meta(), Level(2), known).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_cluster_goes_on_when_every_node_that_was_ever_there_knows_the_level() {
+        let all = [1, 2, 3, 4].map(NodeId).into();
+        assert_eq!(asked([Some(2), Some(2), Some(3), None]), Ok(all));
+        assert_eq!(
+            asked([Some(2), Some(1), Some(2), None]).unwrap_err(),
+            "node 2 runs an older release: upgrade it first"
+        );
+        assert_eq!(
+            asked([Some(2), Some(1), None, Some(1)]).unwrap_err(),
+            "nodes 2, 4 run an older release: upgrade them first"
+        );
+        assert_eq!(
+            asked([Some(2), Some(2), None, None]).unwrap_err(),
+            "node 3 cannot be reached, so nobody can tell which release it runs: bring it back, or remove it"
+        );
+    }
+}

@@ -1,0 +1,217 @@
+//! Asks the nodes how full their disks are, and how large and busy their replicas.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_model::{Level, NodeId, Timestamp, UnitId, codec};
+use roost_partition::{PartitionError, Reader};
+
+use crate::blocking;
+use crate::control::membership::{has_log, leads};
+use crate::meta::{MetaCommand, PlacementCommand, Usage};
+use crate::net::message_kinds;
+use crate::net::refusal::{MALFORMED, STOPPED, refused};
+use crate::net::rpc::Refused;
+use crate::replica::group::Group;
+use crate::replica::partition::PartitionHandle;
+use crate::shared::Shared;
+
+const VERSION: u8 = 1;
+const DEADLINE: Duration = Duration::from_secs(2);
+/// A disk counts as full when less than this share of it is free.
+const LEAST_FREE: f64 = 0.15;
+/// So many bytes of a replica weigh as much as an idle, empty one...
+const BYTES_A_WEIGHT: f64 = (1u64 << 30) as f64;
+/// ...and so do so many events a second.
+const RATE_A_WEIGHT: f64 = 100.0;
+/// The rate of events is their number over the time that they span, but no less than this.
+const SHORTEST_SPAN: Duration = Duration::from_secs(600);
+
+/// One node's answer. Sizes are floats, whose encoding has one length: simulated runs must not depend on them.
+#[derive(Debug, Default, Encode, Decode)]
+pub(crate) struct NodeUsage {
+    pub(crate) free_bytes: f64,
+    pub(crate) disk_bytes: f64,
+    pub(crate) replicas: Vec<ReplicaUsage>,
+}
+
+/// One replica of a partition.
+#[derive(Debug, Default, Encode, Decode)]
+pub(crate) struct ReplicaUsage {
+    pub(crate) unit: UnitId,
+    pub(crate) partition: u16,
+    pub(crate) bytes: f64,
+    /// What has come of a snapshot that is under way.
+    pub(crate) received_bytes: f64,
+    pub(crate) events_a_second: f64,
+    /// At its leader.
+    pub(crate) lead: Option<Lead>,
+}
+
+/// A leader's knowledge of its group.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct Lead {
+    /// The committed voters; empty while they change.
+    pub(crate) voters: BTreeSet<NodeId>,
+    /// The voters and learners that it reaches and that have its log.
+    pub(crate) caught_up: BTreeSet<NodeId>,
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// The answers of the nodes that give one, about one hub or all.
+    pub(crate) async fn ask_usage(&self, unit: Option<UnitId>) -> BTreeMap<NodeId, NodeUsage> {
+        let meta = self.meta_state();
+        let ask = async |node: &NodeId| {
+            if *node == self.me {
+                return Some((*node, measure(self, unit).await.ok()?));
+            }
+            let question = codec::encode(VERSION, &unit).into();
+            let answer = self
+                .network
+                .call(*node, message_kinds::USAGE, question, DEADLINE);
+            Some((*node, codec::decode(VERSION, &answer.await.ok()?).ok()?.1))
+        };
+        let answers = join_all(meta.nodes.keys().map(ask)).await;
+        answers.into_iter().flatten().collect()
+    }
+
+    /// Brings the meta state's usage up to date, for a decision on placement that follows.
+    pub(crate) async fn record_usage(&self) {
+        if self.meta_state().level < Level::MOVES {
+            return;
+        }
+        let usage = summarize(&self.ask_usage(None).await);
+        if usage != self.meta_state().usage {
+            // Without a majority the decision fails, too, and says so.
+            let _ = self
+                .propose_meta(MetaCommand::Placement(PlacementCommand::Weigh(usage)))
+                .await;
+        }
+    }
+}
+
+/// A hub weighs as its heaviest replica does.
+fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>) -> Usage {
+    let mut usage = Usage::default();
+    for (node, report) in nodes {
+        if report.free_bytes < report.disk_bytes * LEAST_FREE {
+            usage.full.insert(*node);
+        }
+        for replica in &report.replicas {
+            let weight =
+                1.0 + replica.bytes / BYTES_A_WEIGHT + replica.events_a_second / RATE_A_WEIGHT;
+            if weight >= 2.0 {
+                let known = usage.weights.entry(replica.unit).or_default();
+                *known = (*known).max(weight as u32);
+            }
+        }
+    }
+    usage
+}
+
+/// Answers [`message_kinds::USAGE`].
+pub(crate) async fn answer_usage(shared: &Shared, question: Bytes) -> Result<Bytes, Refused> {
+    let (_, unit) = codec::decode(VERSION, &question).map_err(|error| refused(MALFORMED, error))?;
+    let usage = measure(shared, unit).await;
+    Ok(codec::encode(VERSION, &usage.map_err(|error| refused(STOPPED, error))?).into())
+}
+
+async fn measure(shared: &Shared, unit: Option<UnitId>) -> std::io::Result<NodeUsage> {
+    let mut partitions = shared.partitions();
+    partitions.retain(|partition| unit.is_none_or(|unit| unit == partition.unit()));
+    let mut replicas = Vec::new();
+    for partition in partitions {
+        replicas.push(measure_replica(shared, &partition).await?);
+    }
+    let log = &shared.storage.log;
+    Ok(NodeUsage {
+        free_bytes: log.free_bytes().map_err(std::io::Error::other)? as f64,
+        disk_bytes: log.disk_bytes().map_err(std::io::Error::other)? as f64,
+        replicas,
+    })
+}
+
+async fn measure_replica(
+    shared: &Shared,
+    partition: &PartitionHandle,
+) -> std::io::Result<ReplicaUsage> {
+    let (reader, now) = (partition.reader().clone(), shared.time.now());
+    let measured =
+        blocking::run(move || Ok((reader.approximate_bytes()?, event_rate(&reader, now)?)));
+    let (bytes, events_a_second) = measured
+        .await?
+        .map_err(std::io::Error::other::<PartitionError>)?;
+    let group = &partition.inner.group;
+    Ok(ReplicaUsage {
+        unit: partition.unit(),
+        partition: partition.id().get(),
+        bytes: bytes as f64,
+        received_bytes: shared.server.received(group.id).unwrap_or(0) as f64,
+        events_a_second,
+        lead: leads(group).then(|| describe_lead(shared, group)),
+    })
+}
+
+/// The average over the events that are kept.
+fn event_rate(reader: &Reader, now: Timestamp) -> Result<f64, PartitionError> {
+    let bounds = reader.bounds();
+    let span = now.since(reader.oldest_enqueued_at()?.unwrap_or(now));
+    Ok((bounds.next.get() - bounds.begin.get()) as f64 / span.max(SHORTEST_SPAN).as_secs_f64())
+}
+
+fn describe_lead(shared: &Shared, group: &Group) -> Lead {
+    let metrics = group.raft.server_metrics();
+    let committed = metrics.borrow_watched().committed_membership_config.clone();
+    let voters = match committed.membership().get_joint_config().as_slice() {
+        [only] => only.iter().copied().map(NodeId).collect(),
+        _ => BTreeSet::new(),
+    };
+    let members = group
+        .raft
+        .voter_ids()
+        .chain(group.raft.learner_ids())
+        .map(NodeId);
+    Lead {
+        voters,
+        caught_up: members
+            .filter(|node| has_log(shared, group, *node))
+            .collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn size_and_events_add_to_a_weight_and_a_nearly_full_disk_is_named() {
+        let replica = |unit, gibibytes: f64, events_a_second| ReplicaUsage {
+            unit: UnitId(unit),
+            partition: 0,
+            bytes: gibibytes * BYTES_A_WEIGHT,
+            received_bytes: 0.0,
+            events_a_second,
+            lead: None,
+        };
+        let node = |free_bytes, replicas| NodeUsage {
+            free_bytes,
+            disk_bytes: 100.0,
+            replicas,
+        };
+        let usage = summarize(&BTreeMap::from([
+            (
+                NodeId(1),
+                node(14.0, vec![replica(0, 0.5, 10.0), replica(1, 3.0, 200.0)]),
+            ),
+            (NodeId(2), node(16.0, vec![replica(1, 1.0, 0.0)])),
+        ]));
+        assert_eq!(usage.weights, [(UnitId(1), 6)].into());
+        assert_eq!(usage.full, [NodeId(1)].into());
+    }
+}

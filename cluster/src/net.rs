@@ -1,0 +1,8 @@
+//! Messages between nodes: authenticated connections, calls and streams over them, and the numbers that they carry.
+
+pub(crate) mod message_kinds;
+pub(crate) mod peer_call;
+pub(crate) mod refusal;
+pub mod rpc;
+pub(crate) mod service;
+pub mod transport;

@@ -1,0 +1,64 @@
+//! The one registry of what travels between nodes. A number is never given to something else.
+//!
+//! A new call implements [`PeerCall`](crate::net::peer_call::PeerCall), which names its level.
+
+/// Call: a vote request of a group.
+pub(crate) const VOTE: u8 = 1;
+/// Call: a pre-vote request of a group.
+pub(crate) const PRE_VOTE: u8 = 2;
+/// Call: one append request of a group, outside a stream.
+pub(crate) const APPEND: u8 = 3;
+/// Call: a group's leader hands over.
+pub(crate) const TRANSFER_LEADER: u8 = 4;
+/// Call: has the peer lost its link to a third node?
+pub(crate) const LOST_LINK: u8 = 5;
+/// Call: what does the peer know of the cluster and of the caller?
+pub(crate) const PROBE: u8 = 6;
+/// Call: a proposal for the meta group's leader.
+pub(crate) const META_PROPOSE: u8 = 7;
+/// Call: has a group, in the peer's knowledge as its leader, let the caller's replica go?
+pub(crate) const RELEASED: u8 = 8;
+/// Call: which groups does the peer lead, and who votes in them?
+pub(crate) const LED: u8 = 9;
+/// Call: which of its claims to lead do the peer's replicas stand by?
+pub(crate) const CONFIRM: u8 = 10;
+/// Call: how far must the caller's replicas of groups be that the peer leads, to show what is acknowledged?
+pub(crate) const COMMIT_INDEXES: u8 = 11;
+/// Call: how far is the peer's replica of a partition, and what is its checksum as of an entry?
+pub(crate) const CHECKSUM: u8 = 12;
+/// Call: the caller is stopping, and must not be handed leaderships any more.
+pub(crate) const LEAVING: u8 = 13;
+/// Call: what do the peer's clocks say? Since level 2.
+pub(crate) const CLOCK: u8 = 14;
+/// Call: answered when the peer has applied a revision of the meta state. Since level 3.
+pub(crate) const AWAIT_REVISION: u8 = 15;
+/// Call: a message of the layer above.
+pub(crate) const SERVICE_CALL: u8 = 16;
+/// Call: which certificates do the peer's listeners show to clients? Since level 3.
+pub(crate) const SERVER_CERTIFICATES: u8 = 18;
+/// Call: how full is the peer's disk, and how large and busy are its replicas? Since level 4.
+pub(crate) const USAGE: u8 = 19;
+/// Call: a question about the addresses of hubs. Since level 4.
+pub(crate) const ADDRESSES: u8 = 20;
+/// Call: does the peer's log of a group agree with the caller's?
+pub(crate) const HISTORY: u8 = 21;
+/// Call: the peer's release, disk and replicas.
+pub(crate) const REPORT: u8 = 22;
+/// Call: the checksum of a slice of the peer's replica.
+pub(crate) const SCRUB: u8 = 23;
+/// Call: the peer is to let a partition go on from its replica.
+pub(crate) const FORK: u8 = 24;
+
+/// Stream: append requests of a group and their answers, in order.
+pub(crate) const APPEND_STREAM: u8 = 1;
+/// Stream: a group's snapshot.
+pub(crate) const SNAPSHOT: u8 = 2;
+/// Stream: a part of a backup, from the peer to the caller. Since level 2.
+pub(crate) const BACKUP: u8 = 3;
+/// Stream: the connections to an address that the caller holds. Since level 4.
+pub(crate) const CONNECTIONS: u8 = 4;
+/// Stream: one of the layer above.
+pub(crate) const SERVICE_STREAM: u8 = 16;
+
+/// Call or stream: one of another kind, for a hub other than the first. Since level 3.
+pub(crate) const HUB_ENVELOPE: u8 = 17;

@@ -1,0 +1,25 @@
+//! The codes with which this layer refuses calls of peers. A number is never reused.
+
+use crate::net::rpc::Refused;
+
+/// This node hosts no replica of the group.
+pub(crate) const NO_SUCH_GROUP: u16 = 1;
+/// The bytes were not understood.
+pub(crate) const MALFORMED: u16 = 2;
+/// The replica has stopped.
+pub(crate) const STOPPED: u16 = 3;
+/// The candidate is behind what this node has acknowledged.
+pub(crate) const BEHIND: u16 = 4;
+/// The node is starting or stopping.
+pub(crate) const NOT_READY: u16 = 10;
+/// The node does not lead the group that the call is for.
+pub(crate) const NOT_LEADER: u16 = 11;
+/// The proposal may have been written all the same.
+pub(crate) const UNCERTAIN: u16 = 12;
+
+pub(crate) fn refused(code: u16, message: impl ToString) -> Refused {
+    Refused {
+        code,
+        message: message.to_string(),
+    }
+}

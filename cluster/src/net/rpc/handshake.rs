@@ -1,0 +1,240 @@
+//! The exchange of hellos on a fresh connection.
+
+use std::io;
+
+use bytes::Bytes;
+use roost_model::{Level, NodeId};
+use thiserror::Error;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::frame::{Decoder, Frame, FrameError, FrameKind, MAX_FRAME, MAX_HANDSHAKE_FRAME};
+use super::hello::{Hello, HelloError};
+use super::identity::ClusterIdentity;
+use crate::net::transport::{ByteStream, PeerStream, TransportError};
+
+/// Longest text of a refusal that is logged, in characters.
+const MAX_REASON: usize = 500;
+/// Detail of a goodbye that says no more than its text.
+const REFUSED: u8 = 0;
+/// Detail of a goodbye to a node that was removed from the cluster.
+const REMOVED: u8 = 1;
+/// Detail of a hello that a ping with the node's identity follows.
+const IDENTIFIED: u8 = 1;
+
+/// Why two nodes do not talk.
+#[derive(Debug, Error)]
+pub(crate) enum HandshakeError {
+    #[error(transparent)]
+    Transport(#[from] TransportError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Hello(#[from] HelloError),
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("the peer began with a {0:?} frame")]
+    NoHello(FrameKind),
+    #[error("the peer closed the connection before its hello")]
+    NoAnswer,
+    #[error("the peer refused: {0}")]
+    Refused(String),
+    #[error("the cluster removed this node")]
+    Expelled,
+    #[error("node {0} was removed from the cluster")]
+    Removed(NodeId),
+    #[error("the peer claims to be node {0} but did not prove it")]
+    NotProven(NodeId),
+    #[error("node {found} answers where node {expected} was expected")]
+    WrongNode { expected: NodeId, found: NodeId },
+    #[error("the peer answered for another lane")]
+    WrongLane,
+    #[error("a newer incarnation of node {0} is connected")]
+    Ghost(NodeId),
+    #[error("this node dialed itself")]
+    Myself,
+    #[error(
+        "node {peer} belongs to cluster {theirs:032x}, this node to cluster {ours:032x}, which was formed apart"
+    )]
+    OtherCluster {
+        peer: NodeId,
+        ours: u128,
+        theirs: u128,
+    },
+    #[error(
+        "node {peer} runs a release that knows level {knows} at most, and this cluster is at level {level}: \
+         start the newer release there"
+    )]
+    OldRelease {
+        peer: NodeId,
+        knows: Level,
+        level: Level,
+    },
+    #[error(
+        "the cluster is at level {level}, and this release knows level {knows} at most: start the newer release"
+    )]
+    OutdatedHere { knows: Level, level: Level },
+    #[error("timed out")]
+    TimedOut,
+}
+
+// === impl HandshakeError ===
+
+impl HandshakeError {
+    /// Whether the peer may just not be there, or not yet.
+    pub(crate) fn is_absence(&self) -> bool {
+        match self {
+            // An error of TLS: something listens at the address.
+            HandshakeError::Transport(TransportError::Io(error)) | HandshakeError::Io(error) => {
+                error.kind() != io::ErrorKind::InvalidData
+            }
+            HandshakeError::NoAnswer | HandshakeError::TimedOut => true,
+            _ => false,
+        }
+    }
+}
+
+/// A connection whose ends know each other.
+pub(crate) struct Greeted {
+    pub(crate) io: Box<dyn ByteStream>,
+    pub(crate) decoder: Decoder,
+    /// The peer's.
+    pub(crate) hello: Hello,
+}
+
+/// The dialer's side: speaks first.
+pub(crate) async fn greet(
+    stream: PeerStream,
+    to: NodeId,
+    ours: &Hello,
+) -> Result<Greeted, HandshakeError> {
+    let credential = stream.credential().clone();
+    let mut io = stream.into_io();
+    write_hello(&mut io, ours).await?;
+    let (hello, decoder) = read_hello(&mut io).await?;
+    hello.check_cluster(&ours.cluster)?;
+    if hello.node != to {
+        return Err(HandshakeError::WrongNode {
+            expected: to,
+            found: hello.node,
+        });
+    }
+    if !credential.proves(to) {
+        return Err(HandshakeError::NotProven(to));
+    }
+    if hello.lane != ours.lane {
+        return Err(HandshakeError::WrongLane);
+    }
+    ours.check_identity(&hello)?;
+    Ok(Greeted { io, decoder, hello })
+}
+
+/// The acceptor's side: `ours` makes the answer to the peer's hello, or refuses it. A refused
+/// peer is told why.
+pub(crate) async fn answer(
+    stream: PeerStream,
+    cluster: &str,
+    ours: impl FnOnce(&Hello) -> Result<Hello, HandshakeError>,
+) -> Result<Greeted, HandshakeError> {
+    let credential = stream.credential().clone();
+    let mut io = stream.into_io();
+    let (read, decoder) = match read_hello(&mut io).await {
+        Ok((hello, decoder)) => (Ok(hello), decoder),
+        // Foreign bytes or an older version: still say why.
+        Err(error @ HandshakeError::Hello(_)) => (Err(error), Decoder::new(0)),
+        Err(error) => return Err(error),
+    };
+    let checked = read.and_then(|hello| {
+        if !credential.proves(hello.node) {
+            return Err(HandshakeError::NotProven(hello.node));
+        }
+        hello.check_cluster(cluster)?;
+        let ours = ours(&hello)?;
+        ours.check_identity(&hello)?;
+        Ok((hello, ours))
+    });
+    match checked {
+        Ok((hello, ours)) => {
+            write_hello(&mut io, &ours).await?;
+            Ok(Greeted { io, decoder, hello })
+        }
+        Err(error) => {
+            let detail = match error {
+                HandshakeError::Removed(_) => REMOVED,
+                _ => REFUSED,
+            };
+            let reason = Bytes::from(error.to_string());
+            let goodbye = Frame::new(FrameKind::Goodbye, detail, 0, reason);
+            write_frames(&mut io, &[goodbye]).await?;
+            io.shutdown().await?;
+            Err(error)
+        }
+    }
+}
+
+impl Hello {
+    /// Whether the two clusters and releases go together. A node that says nothing of its own asks for nothing.
+    fn check_identity(&self, theirs: &Hello) -> Result<(), HandshakeError> {
+        let Some(ours) = &self.identity else {
+            return Ok(());
+        };
+        let theirs_or_none = theirs.identity.clone().unwrap_or_default();
+        ours.check(theirs.node, &theirs_or_none)
+    }
+}
+
+async fn write_hello(io: &mut Box<dyn ByteStream>, hello: &Hello) -> io::Result<()> {
+    let detail = hello.identity.as_ref().map_or(0, |_| IDENTIFIED);
+    let mut frames = vec![Frame::new(FrameKind::Hello, detail, 0, hello.encode())];
+    let identity = hello.identity.as_ref().map(ClusterIdentity::encode);
+    frames.extend(identity.map(|payload| Frame::new(FrameKind::Ping, 0, 0, payload)));
+    write_frames(io, &frames).await
+}
+
+async fn write_frames(io: &mut Box<dyn ByteStream>, frames: &[Frame]) -> io::Result<()> {
+    let bytes = frames
+        .iter()
+        .map(|frame| [&frame.head()[..], &frame.payload].concat());
+    io.write_all(&bytes.collect::<Vec<_>>().concat()).await?;
+    io.flush().await
+}
+
+/// Bytes behind the hello stay in the decoder.
+async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), HandshakeError> {
+    let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
+    let frame = read_frame(io, &mut decoder).await?;
+    let hello = match frame.kind {
+        FrameKind::Hello => {
+            let mut hello = Hello::decode(frame.payload)?;
+            if frame.detail == IDENTIFIED {
+                let identity = read_frame(io, &mut decoder).await?;
+                hello.identity =
+                    Some(ClusterIdentity::decode(identity.payload).map_err(HelloError::from)?);
+            }
+            hello
+        }
+        FrameKind::Goodbye if frame.detail == REMOVED => return Err(HandshakeError::Expelled),
+        FrameKind::Goodbye => {
+            let reason = String::from_utf8_lossy(&frame.payload);
+            return Err(HandshakeError::Refused(
+                reason.chars().take(MAX_REASON).collect(),
+            ));
+        }
+        kind => return Err(HandshakeError::NoHello(kind)),
+    };
+    decoder.set_limit(MAX_FRAME);
+    Ok((hello, decoder))
+}
+
+async fn read_frame(
+    io: &mut Box<dyn ByteStream>,
+    decoder: &mut Decoder,
+) -> Result<Frame, HandshakeError> {
+    loop {
+        if let Some(frame) = decoder.next()? {
+            return Ok(frame);
+        }
+        if io.read_buf(decoder.buffer()).await? == 0 {
+            return Err(HandshakeError::NoAnswer);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Reads frames and runs an established connection to its end.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use thiserror::Error;
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::connection::Connection;
+use super::frame::Decoder;
+use super::violation::Violation;
+use super::{metrics, writer};
+use crate::net::transport::ByteStream;
+
+/// Bytes that one read may bring.
+const CHUNK: usize = 32 * 1024;
+/// With less spare room than this, the buffer grows before the next read.
+const SPARE: usize = 4 * 1024;
+/// How long the end of a connection that this node closes waits for the peer to have seen it.
+const FAREWELL: Duration = Duration::from_millis(250);
+
+/// Why a connection came to its end.
+#[derive(Debug, Error)]
+pub(crate) enum Ended {
+    #[error("the peer closed it")]
+    ByPeer,
+    #[error("closed by this node")]
+    ByUs,
+    #[error("nothing was received for {0:?}")]
+    Silent(Duration),
+    /// The operating system closed the socket: a node that stops says so.
+    #[error("it broke off: the node was killed, or something between the nodes has closed it")]
+    BrokenOff,
+    #[error(transparent)]
+    Io(io::Error),
+    #[error("the peer broke the protocol: {0}")]
+    Violation(#[from] Violation),
+}
+
+impl From<io::Error> for Ended {
+    fn from(error: io::Error) -> Ended {
+        match error.kind() {
+            io::ErrorKind::UnexpectedEof => Ended::BrokenOff,
+            _ => Ended::Io(error),
+        }
+    }
+}
+
+/// Closes the connection however its task ends, by a panic of an acceptor, too.
+struct CloseOnDrop(Arc<Connection>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+        metrics::connection_closed(self.0.lane());
+    }
+}
+
+/// Serves the connection until it breaks or is closed. When this returns, or is dropped,
+/// everything under way on it has failed.
+pub(crate) async fn run(
+    connection: &Arc<Connection>,
+    io: Box<dyn ByteStream>,
+    decoder: Decoder,
+    ping_every: Duration,
+    dead_after: Duration,
+) -> Ended {
+    metrics::connection_opened(connection.lane());
+    let _close = CloseOnDrop(connection.clone());
+    let (mut incoming, outgoing) = tokio::io::split(io);
+    let writing = {
+        let connection = connection.clone();
+        tokio::spawn(async move {
+            let written = writer::write(connection.clone(), outgoing, ping_every).await;
+            connection.close();
+            written
+        })
+    };
+    let mut writing = AbortOnDropHandle::new(writing);
+    let mut written = None;
+    let mut ended = tokio::select! {
+        ended = read(connection, &mut incoming, decoder, dead_after) => ended,
+        result = &mut writing => {
+            written = Some(result);
+            Ended::ByUs
+        }
+    };
+    if matches!(ended, Ended::ByUs) {
+        let farewell = async {
+            if written.is_none() {
+                written = Some((&mut writing).await);
+            }
+            if matches!(written, Some(Ok(Ok(())))) {
+                // Closing a socket with something unread would take back what was just written.
+                let _ = tokio::io::copy(&mut incoming, &mut tokio::io::sink()).await;
+            }
+        };
+        // Only the dialer needs the reason: it dials again.
+        let limit = match connection.acceptor {
+            Some(_) => FAREWELL,
+            None => Duration::ZERO,
+        };
+        let _ = timeout(limit, farewell).await;
+        if let Some(Ok(Err(error))) = written {
+            ended = error.into();
+        }
+    }
+    if let Ended::Violation(violation) = &ended {
+        metrics::violation();
+        tracing::warn!(
+            peer = %connection.peer(), lane = connection.lane().name(), %violation,
+            "the peer broke the protocol; connection cut"
+        );
+    }
+    ended
+}
+
+async fn read(
+    connection: &Arc<Connection>,
+    mut io: impl AsyncRead + Unpin,
+    mut decoder: Decoder,
+    dead_after: Duration,
+) -> Ended {
+    let mut closed = pin!(connection.closed().cancelled());
+    let mut heard = Instant::now();
+    let mut silence = pin!(sleep_until(heard + dead_after));
+    let mut bytes = 0;
+    loop {
+        match drain(connection, &mut decoder) {
+            Ok(frames) => connection
+                .traffic
+                .received(frames, std::mem::take(&mut bytes)),
+            Err(violation) => return Ended::Violation(violation),
+        }
+        let buffer = decoder.buffer();
+        if buffer.capacity() - buffer.len() < SPARE {
+            buffer.reserve(CHUNK);
+        }
+        tokio::select! {
+            biased;
+            () = &mut closed => return Ended::ByUs,
+            read = io.read_buf(buffer) => match read {
+                Ok(0) => return Ended::ByPeer,
+                Ok(read) => {
+                    bytes = read as u64;
+                    heard = Instant::now();
+                }
+                Err(error) => return error.into(),
+            },
+            // Set anew only when it fires: a read costs no timer.
+            () = &mut silence => {
+                if heard.elapsed() >= dead_after {
+                    return Ended::Silent(dead_after);
+                }
+                silence.as_mut().reset(heard + dead_after);
+            }
+        }
+    }
+}
+
+fn drain(connection: &Arc<Connection>, decoder: &mut Decoder) -> Result<u64, Violation> {
+    let mut frames = 0;
+    while let Some(frame) = decoder.next()? {
+        connection.dispatch(frame)?;
+        frames += 1;
+    }
+    Ok(frames)
+}

@@ -1,0 +1,73 @@
+//! Nodes of two releases, and of two clusters.
+
+use roost_model::Level;
+
+use super::*;
+use crate::net::rpc::ClusterIdentity;
+
+/// Options of a node whose cluster is at a level, and whose release knows another one.
+fn of(cluster: u128, level: Level, newest_level: Level) -> NetworkOptions {
+    let identity = ClusterIdentity {
+        cluster: Some(cluster),
+        level,
+        newest_level,
+    };
+    NetworkOptions {
+        identity: Some(identity),
+        ..options()
+    }
+}
+
+#[tokio::test]
+async fn nodes_of_two_releases_link_and_know_what_the_other_one_knows() {
+    let newer = || of(7, Level::FIRST, Level(2));
+    // The first release says nothing of itself.
+    let (_net, a, b) = pair(newer(), options()).await;
+    assert_eq!(a.network.newest_level(B), Some(Level::FIRST));
+    connect(&b.network, A, address(A)).await;
+    let network = b.echo();
+    let echoed = a.network.call(B, 1, Bytes::from_static(b"x"), PATIENCE);
+    assert_eq!(echoed.await.unwrap(), "x");
+    drop(network);
+
+    let (_net, a, _b) = pair(newer(), newer()).await;
+    assert_eq!(a.network.newest_level(B), Some(Level(2)));
+}
+
+/// What the dialing node is told when it wants to meet the other one.
+async fn refusal(dialing: NetworkOptions, accepting: NetworkOptions) -> String {
+    let net = MemoryNetwork::new();
+    let _b = memory_node(&net, B, accepting);
+    let a = memory_node(&net, A, dialing);
+    within(a.network.meet(B, &address(B))).await.unwrap_err()
+}
+
+#[tokio::test]
+async fn an_older_release_is_refused_once_the_cluster_has_gone_on() {
+    let raised = || of(7, Level(2), Level(2));
+    let told = refusal(options(), raised()).await;
+    assert!(told.contains("start the newer release there"), "{told}");
+    let told = refusal(raised(), options()).await;
+    assert!(told.contains("node 2 runs a release"), "{told}");
+}
+
+#[tokio::test]
+async fn clusters_that_were_formed_apart_do_not_talk() {
+    let cluster = |number| of(number, Level::FIRST, Level(2));
+    let told = refusal(cluster(7), cluster(8)).await;
+    assert!(told.contains("formed apart"), "{told}");
+}
+
+#[tokio::test]
+async fn an_address_where_nobody_is_or_somebody_else_is_named() {
+    let net = MemoryNetwork::new();
+    let _b = memory_node(&net, B, options());
+    let a = memory_node(&net, A, options());
+    within(a.network.meet(B, &address(B))).await.unwrap();
+    assert!(within(a.network.meet(B, "nowhere")).await.is_err());
+    assert!(
+        within(a.network.meet(NodeId(3), &address(B)))
+            .await
+            .is_err()
+    );
+}

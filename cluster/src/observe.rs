@@ -1,0 +1,7 @@
+//! Status, health and comparisons of replicas. Nothing here changes replicated state.
+
+pub(crate) mod comparing;
+pub(crate) mod health;
+pub(crate) mod scrub;
+pub(crate) mod status;
+pub(crate) mod survey;

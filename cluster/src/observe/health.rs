@@ -1,0 +1,271 @@
+//! Whether this node serves, as far as it can tell at once.
+//!
+//! Raft remembers a leader for as long as no other one is elected, which without a majority is for ever. So a group
+//! counts as led only while this node has links to its leader and to a majority of its voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
+use tokio::time::Instant;
+
+use crate::control::bootstrap::announced;
+use crate::control::hub_admin::FIRST_ELECTIONS;
+use crate::control::membership::{has_log, leads};
+use crate::ids::partition_group;
+use crate::meta::UnitRecord;
+use crate::metrics;
+use crate::replica::confirm::is_majority;
+use crate::replica::group::Group;
+use crate::replica::hosted_unit::HostedUnit;
+use crate::shared::{Cluster, Shared};
+use crate::time::TimeSource;
+
+/// How often the led partitions are counted while no link changes.
+const EVERY: Duration = Duration::from_millis(500);
+/// An election takes less. All nodes are without a leader then, and a load balancer must not turn away from all.
+const ELECTION: Duration = Duration::from_millis(1500);
+
+/// Peers call once a second, and dial again as often.
+const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often the log says that no peer reaches this node.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Whether a node serves, and if not, what it waits for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Readiness {
+    /// Nothing when the node serves.
+    pub waiting_for: Vec<String>,
+}
+
+// === impl Readiness ===
+
+impl Readiness {
+    /// Whether the node serves.
+    pub fn is_ready(&self) -> bool {
+        self.waiting_for.is_empty()
+    }
+}
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// Whether anybody may count on what this node's data folder holds: it has voted, or logged an entry.
+    pub fn has_taken_part(&self) -> bool {
+        !self.shared().storage.log.groups().is_empty()
+    }
+
+    /// When the certificates run out with which nodes make links, as far as this node has seen them.
+    pub fn certificates(&self) -> BTreeMap<NodeId, Timestamp> {
+        let shared = self.shared();
+        let meta = shared.meta_state();
+        let mut ends = shared.network.certificates();
+        ends.retain(|node, _| *node == shared.me || meta.nodes.contains_key(node));
+        ends
+    }
+
+    /// Whether this node serves: it is in the cluster, and every replica that it should hold is
+    /// open, has a leader and a majority.
+    pub fn readiness(&self) -> Readiness {
+        let shared = self.shared();
+        let meta = shared.meta_state();
+        let mut waiting_for = Vec::new();
+        if let Some(reason) = &*shared.failed.borrow() {
+            waiting_for.push(reason.clone());
+        }
+        if !meta.is_formed() && shared.is_further() {
+            let id = shared.me;
+            waiting_for.push(format!("`roost cluster join --id {id}`"));
+        } else if !meta.is_formed() {
+            waiting_for.push("the cluster to be formed".to_owned());
+        } else if !announced(shared) {
+            waiting_for.push("the cluster to take this node in".to_owned());
+        }
+        // Everything else follows from it.
+        if let Some(reason) = shared.not_reached() {
+            waiting_for.insert(0, reason);
+            return Readiness { waiting_for };
+        }
+        if self.clocks().source == TimeSource::None {
+            waiting_for.push("the clocks of a majority of the nodes".to_owned());
+        }
+        waiting_for.extend(shared.lost_majority());
+        if !shared
+            .meta_group()
+            .is_some_and(|group| shared.is_led(group))
+        {
+            waiting_for.push("a leader of the meta group".to_owned());
+        }
+        // A hub with few copies can lose its majority alone, and the other hubs still need this node then.
+        let is_fine = |group: Group| {
+            shared.is_led(&group) || (meta.units.len() > 1 && !shared.reaches_majority(&group))
+        };
+        for (unit, partition, replicas) in meta.placements() {
+            let id = partition_group(unit, partition);
+            if replicas.contains(&shared.me)
+                && !shared.group(id).is_some_and(is_fine)
+                && !shared.is_being_created(unit, partition)
+            {
+                waiting_for.push(format!("a leader of {}", meta.group_name(id)));
+            }
+        }
+        Readiness { waiting_for }
+    }
+}
+
+// === impl Shared ===
+
+impl Shared {
+    /// A group's leader, if the group can do something at this moment as far as this node can tell.
+    pub(crate) fn live_leader(&self, group: &Group) -> Option<NodeId> {
+        let leader = group.known_leader()?;
+        let reached = leader == self.me || self.network.is_up(leader);
+        (reached && self.reaches_majority(group)).then_some(leader)
+    }
+
+    fn reaches_majority(&self, group: &Group) -> bool {
+        let metrics = group.raft.server_metrics();
+        let newest = metrics.borrow_watched().membership_config.clone();
+        let voters = newest.membership().get_joint_config();
+        is_majority(voters, &self.reached(voters.iter().flatten().copied()))
+    }
+
+    fn reached(&self, nodes: impl Iterator<Item = u64>) -> BTreeSet<u64> {
+        let reached = |id: &u64| *id == self.me.get() || self.network.is_up(NodeId(*id));
+        nodes.filter(reached).collect()
+    }
+
+    /// Whether this node is none of those that form the cluster: an operator has to let it in.
+    fn is_further(&self) -> bool {
+        let mut founders = self.config.peers.iter();
+        !founders.any(|peer| peer.id == self.me.get())
+    }
+
+    /// How many of the nodes that should hold a copy of a group, which this node leads, lack it or some of its log.
+    fn copies_behind(&self, group: &Group, wanted: &[NodeId]) -> usize {
+        let voters = group.voters();
+        let is_whole = |node: &NodeId| voters.contains(node) && has_log(self, group, *node);
+        wanted.iter().filter(|node| !is_whole(node)).count()
+    }
+
+    /// Whether a group has a leader, or had one until a moment ago and is electing the next one.
+    fn is_led(&self, group: &Group) -> bool {
+        let mut last_led = self.last_led.lock();
+        if self.live_leader(group).is_some() {
+            last_led.insert(group.id, Instant::now());
+            return true;
+        }
+        let since = last_led.get(&group.id).map(Instant::elapsed);
+        self.reaches_majority(group) && since.is_some_and(|since| since < ELECTION)
+    }
+
+    /// Whether a hub was created a moment ago. Its first elections must not take all nodes out of service for the
+    /// other hubs.
+    fn is_being_created(&self, unit: UnitId, partition: PartitionId) -> bool {
+        let replica = self.unit(unit).and_then(|unit| unit.replica(partition));
+        self.last_unit_at_start
+            .get()
+            .is_some_and(|last| unit > *last)
+            && replica.is_none_or(|replica| replica.inner.opened.elapsed() < FIRST_ELECTIONS)
+    }
+
+    /// Says so when this node reaches its peers and none of them reaches it, as on a machine with a new IP address.
+    fn not_reached(&self) -> Option<String> {
+        if self.was_called.load(Ordering::Relaxed) {
+            return None;
+        }
+        let meta = self.meta_state();
+        let mut links = meta
+            .nodes
+            .keys()
+            .filter_map(|node| self.network.up_since(*node));
+        links
+            .any(|since| since.elapsed() > CALL_BACK_TIMEOUT)
+            .then_some(())?;
+        let address = self.config.advertised();
+        Some(format!(
+            "a connection from another node: the others look for this node at {address}; if the machine has another \
+             address now, correct cluster.advertise and cluster.listen, else look at its firewall"
+        ))
+    }
+
+    /// Says so when too few of the nodes are in reach for anything to be written.
+    fn lost_majority(&self) -> Option<String> {
+        let group = self.meta_group()?;
+        let voters: BTreeSet<u64> = group.voters().into_iter().map(NodeId::get).collect();
+        let reached = self.reached(voters.iter().copied());
+        let lost = !voters.is_empty() && reached.len() * 2 <= voters.len();
+        lost.then(|| {
+            let (reached, voters) = (reached.len(), voters.len());
+            format!("a majority of the nodes: {reached} of {voters} can be reached")
+        })
+    }
+}
+
+/// Counts what alerts are made of: the partitions that this node leads with a majority behind it, copies that are not
+/// as they should be, nodes that are away.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut tick = tokio::time::interval(EVERY);
+    let mut meta = shared.meta_state();
+    let mut links = shared.network.links();
+    let mut warned: Option<Instant> = None;
+    loop {
+        tokio::select! {
+            biased;
+            Ok(()) = links.changed() => {}
+            _ = tick.tick() => {}
+        }
+        if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
+            && let Some(reason) = shared.not_reached()
+        {
+            tracing::warn!("waiting for {reason}");
+            warned = Some(Instant::now());
+        }
+        let before = std::mem::replace(&mut meta, shared.meta_state());
+        for (id, record) in &before.units {
+            let name = &record.settings.configuration.name;
+            if meta.hub_name(*id) != Some(name) {
+                metrics::forget_hub(name, record.placement.len() as u16);
+            }
+        }
+        let away = |node: &&NodeId| **node != shared.me && !shared.network.is_up(**node);
+        metrics::nodes_down(meta.nodes.keys().filter(away).count());
+        for (id, record) in &meta.units {
+            if let Some(unit) = shared.unit(*id) {
+                measure_hub(&shared, &unit, record);
+                let name = &record.settings.configuration.name;
+                let own = meta
+                    .addresses_of(*id)
+                    .map(|(ip, _)| shared.addresses.state(ip));
+                metrics::addresses(name, own.collect());
+                metrics::moving(name, meta.move_of(*id).is_some());
+            }
+        }
+    }
+}
+
+fn measure_hub(shared: &Shared, unit: &HostedUnit, record: &UnitRecord) {
+    let mut led = unit.replicas();
+    led.retain(|partition| {
+        let group = &partition.inner.group;
+        leads(group) && shared.reaches_majority(group)
+    });
+    let behind = led.iter().map(|partition| {
+        let wanted = record.placement.get(usize::from(partition.id().0));
+        shared.copies_behind(&partition.inner.group, wanted.map_or(&[], Vec::as_slice))
+    });
+    let hub = &record.settings.configuration;
+    metrics::partitions(&hub.name, record.placement.len(), led.len(), behind.sum());
+    let differing = led
+        .iter()
+        .filter(|partition| !partition.inner.scrub.lock().difference.is_empty());
+    metrics::partitions_differing(&hub.name, differing.count());
+    let identities = led.iter().map(|partition| {
+        let counted = partition.reader().statistics();
+        counted.total + counted.modules
+    });
+    metrics::identities(&hub.name, identities.sum(), hub.limits.max_identities);
+}

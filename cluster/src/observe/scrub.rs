@@ -1,0 +1,152 @@
+//! Compares the rows of replicas in the background, slowly and all the time.
+//!
+//! Once a second a node takes the next of the partitions that it leads, and all of its replicas read the next slice of
+//! their rows as of the same entry. A slice that differs is read again and again, so the difference stays in status and
+//! metrics until the replicas agree, also after a change of leader.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use futures::future::join_all;
+use roost_model::{Level, NodeId, PartitionId, UnitId};
+use roost_partition::{RowCursor, SliceChecksum};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::control::membership::{has_log, leads};
+use crate::net::message_kinds;
+use crate::net::peer_call::{self, PeerCall};
+use crate::net::refusal::{NOT_READY, refused};
+use crate::net::rpc::Refused;
+use crate::observe::status::describe_difference;
+use crate::replica::partition::PartitionHandle;
+use crate::shared::Shared;
+use crate::{blocking, metrics};
+
+const SLICE_BYTES: usize = 1 << 20;
+const SLICE_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between two passes over one partition.
+const PASS_INTERVAL: Duration = Duration::from_secs(60);
+/// The entries that are applied in this time tell how far ahead the compared one must be.
+const PACE_WINDOW: Duration = Duration::from_millis(50);
+/// How long a replica waits for the compared entry.
+const ENTRY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Asks for the checksum of a slice as of an entry. The answer is none if the replica was not seen at that entry.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadSlice {
+    unit: UnitId,
+    partition: PartitionId,
+    index: u64,
+    from: RowCursor,
+}
+
+impl PeerCall for ReadSlice {
+    const KIND: u8 = message_kinds::SCRUB;
+    const LEVEL: Level = Level::DOCUMENTS;
+    const TIMEOUT: Duration = Duration::from_secs(10);
+    type Answer = Option<SliceChecksum>;
+}
+
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut last = None;
+    loop {
+        sleep(SLICE_INTERVAL).await;
+        let mut due = shared.partitions();
+        due.retain(|partition| {
+            let mut state = partition.inner.scrub.lock();
+            if !leads(&partition.inner.group) {
+                state.difference.clear();
+                return false;
+            }
+            state
+                .finished
+                .is_none_or(|at| at.elapsed() >= PASS_INTERVAL)
+        });
+        let next = due
+            .iter()
+            .find(|partition| Some(partition.inner.group.id) > last);
+        if let Some(partition) = next.or(due.first()) {
+            last = Some(partition.inner.group.id);
+            compare_slice(&shared, partition).await;
+        }
+    }
+}
+
+/// Leaves everything as it is unless two replicas or more are up to date, and all of these answer.
+async fn compare_slice(shared: &Shared, partition: &PartitionHandle) -> Option<()> {
+    let group = &partition.inner.group;
+    let mut nodes = group.voters();
+    nodes.retain(|node| has_log(shared, group, *node));
+    (nodes.len() > 1).then_some(())?;
+    let applied = || partition.reader().position().map(|last| last.index);
+    let before = applied()?;
+    sleep(PACE_WINDOW).await;
+    let now = applied()?;
+    let question = ReadSlice {
+        unit: partition.unit(),
+        partition: partition.id(),
+        index: now + now.saturating_sub(before),
+        from: partition.inner.scrub.lock().cursor.clone(),
+    };
+    let answers = join_all(nodes.iter().map(|node| ask(shared, *node, &question))).await;
+    let mut by_checksum = BTreeMap::<SliceChecksum, Vec<NodeId>>::new();
+    for (node, answer) in nodes.into_iter().zip(answers) {
+        by_checksum.entry(answer?).or_default().push(node);
+    }
+    record(shared, partition, by_checksum);
+    Some(())
+}
+
+async fn ask(shared: &Shared, node: NodeId, question: &ReadSlice) -> Option<SliceChecksum> {
+    match node == shared.me {
+        true => answer(shared, question.clone()).await.ok()?,
+        false => peer_call::ask(&shared.network, node, question).await.ok()?,
+    }
+}
+
+fn record(
+    shared: &Shared,
+    partition: &PartitionHandle,
+    mut by_checksum: BTreeMap<SliceChecksum, Vec<NodeId>>,
+) {
+    let (meta, mut state) = (shared.meta_state(), partition.inner.scrub.lock());
+    if by_checksum.len() > 1 {
+        let is_new = state.difference.is_empty();
+        state.difference = by_checksum.into_values().collect();
+        if is_new {
+            let name = meta.group_name(partition.inner.group.id);
+            tracing::error!("{}", describe_difference(&name, &state.difference));
+        }
+        return;
+    }
+    state.difference.clear();
+    let next = by_checksum.pop_first().and_then(|(slice, _)| slice.next);
+    if next.is_none() {
+        state.finished = Some(Instant::now());
+        metrics::scrub_pass_finished(meta.hub_label(partition.unit()));
+    }
+    state.cursor = next.unwrap_or_default();
+}
+
+pub(crate) async fn answer(
+    shared: &Shared,
+    question: ReadSlice,
+) -> Result<Option<SliceChecksum>, Refused> {
+    let replica = shared
+        .unit(question.unit)
+        .and_then(|unit| unit.replica(question.partition));
+    let replica = replica.ok_or_else(|| refused(NOT_READY, "no replica of it is open here"))?;
+    replica.inner.scrub.lock().cursor = question.from.clone();
+    let view = replica.reader().view_at(question.index);
+    let Some(view) = view.map_err(|error| refused(NOT_READY, error))? else {
+        return Ok(None);
+    };
+    // The view tells whether the entry has come.
+    let _ = timeout(ENTRY_TIMEOUT, replica.inner.group.applied(question.index)).await;
+    let read =
+        blocking::run_in_background(move || view.checksum(&question.from, SLICE_BYTES)).await;
+    let read = read.map_err(|error| refused(NOT_READY, error))?;
+    read.map_err(|error| refused(NOT_READY, error))
+}

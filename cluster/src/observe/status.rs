@@ -1,0 +1,298 @@
+//! The cluster's status as one node knows it, for operators, health checks and the command line.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use roost_engine::GroupId;
+use roost_model::{NodeId, PartitionId, UnitId};
+use serde::Serialize;
+
+use crate::hub::Hub;
+use crate::ids::{META_GROUP, list_nodes, partition_group};
+use crate::meta::{MetaState, MovePhase, UnitRecord};
+use crate::time::TimeSource;
+
+/// The cluster as one node sees it.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterStatus {
+    /// The cluster's name.
+    pub name: String,
+    /// The node that answers.
+    pub answered_by: u64,
+    /// The meta group's leader, if known.
+    pub meta_leader: Option<u64>,
+    /// All nodes.
+    pub nodes: Vec<NodeStatus>,
+    /// All hubs, the oldest first.
+    pub hubs: Vec<HubStatus>,
+    /// The hub whose partitions are listed.
+    pub hub: String,
+    /// All partitions of that hub.
+    pub partitions: Vec<PartitionStatus>,
+    /// The cluster's time, and what the answering node's knowledge of it rests on.
+    pub time: String,
+    /// See [`TimeSource`].
+    pub clock: TimeSource,
+    /// The level at which the cluster works.
+    pub level: u8,
+    /// The highest level that the answering node's release knows.
+    pub newest_level: u8,
+    /// Empty when every node is there and every partition of every hub has all its copies.
+    pub problems: Vec<String>,
+    /// Warnings that are no failure yet.
+    pub notes: Vec<String>,
+}
+
+/// One node.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeStatus {
+    /// Its number.
+    pub id: u64,
+    /// Where its peers reach it.
+    pub address: String,
+    /// Its restart count.
+    pub incarnation: u64,
+    /// Whether the answering node has a live link to it.
+    pub reachable: bool,
+    /// Partitions that it leads, as far as the answering node knows.
+    pub leads: usize,
+    /// Partitions of which it should hold a replica.
+    pub replicas: usize,
+    /// By how much its wall clock is ahead of the cluster's time; null when it was not just heard.
+    pub clock_offset_seconds: Option<f64>,
+    /// The highest level that its release knows; null when it cannot be reached.
+    pub newest_level: Option<u8>,
+    /// Why the hub cannot do without it at the moment; null when it may be stopped.
+    pub needed: Option<String>,
+    /// The version of its program; null when it cannot be reached.
+    pub release: Option<String>,
+    /// The free space on the disk of its data; null when it has not told.
+    pub free_bytes: Option<u64>,
+}
+
+/// One hub.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HubStatus {
+    /// Its number.
+    pub id: u16,
+    /// Its host name.
+    pub name: String,
+    /// Further names that clients may write.
+    pub aliases: Vec<String>,
+    /// The number of its partitions.
+    pub partitions: u16,
+    /// Wanted copies of each partition.
+    pub replication: u8,
+    /// The nodes that should hold some of them.
+    pub nodes: Vec<u64>,
+    /// Partitions with a leader.
+    pub led: u16,
+    /// The nodes to which it is confined; empty if it may use all.
+    pub home: Vec<u64>,
+    /// Its addresses, each with the node that is to hold it.
+    pub addresses: BTreeMap<IpAddr, u64>,
+    /// The phase of its move; null when it is not moving.
+    pub moving: Option<MovePhase>,
+}
+
+/// One partition.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PartitionStatus {
+    /// Its number.
+    pub id: u16,
+    /// Its leader, if the answering node knows it.
+    pub leader: Option<u64>,
+    /// Where its replicas should be, the preferred leader first.
+    pub replicas: Vec<u64>,
+    /// Its voters, as the answering node knows them; empty when it holds no replica.
+    pub voters: Vec<u64>,
+    /// Its voters, as its leader knows them; empty without a leader.
+    pub copies: Vec<u64>,
+    /// The term of its leader.
+    pub term: Option<u64>,
+    /// Last log index of the answering node's replica.
+    pub last_log_index: Option<u64>,
+    /// Last applied index of the answering node's replica.
+    pub applied_index: Option<u64>,
+    /// Last index that is no longer in the answering node's log. A replica that has not come as far
+    /// needs a snapshot.
+    pub purged_index: Option<u64>,
+    /// At the leader: up to which index each replica is known to have the log on its disk; null for one
+    /// that has not answered this leader yet.
+    pub replicated: Option<BTreeMap<u64, Option<u64>>>,
+    /// By how much its newest event is dated in the future; null when the answering node holds no replica.
+    pub dated_ahead_seconds: Option<f64>,
+}
+
+/// The sentence for replicas whose rows differ. `sides` are the nodes, grouped by what they hold.
+pub(crate) fn describe_difference(partition: &str, sides: &[Vec<NodeId>]) -> String {
+    let mut sides = sides.to_vec();
+    sides.sort_by_key(|side| std::cmp::Reverse(side.len()));
+    let advice = match sides.as_slice() {
+        [most, few] if most.len() > few.len() => format!("replace {}", list_nodes(few.clone())),
+        _ => "no majority tells which is right".to_owned(),
+    };
+    let sides = Vec::from_iter(sides.into_iter().map(list_nodes)).join(" against ");
+    format!("the replicas of {partition} differ ({sides}): {advice}")
+}
+
+// === impl ClusterStatus ===
+
+impl ClusterStatus {
+    /// Sets everything that follows from the leaders of the groups.
+    pub(crate) fn set_leaders(
+        &mut self,
+        meta: &MetaState,
+        shown: UnitId,
+        leader: impl Fn(GroupId) -> Option<u64>,
+    ) {
+        self.meta_leader = leader(META_GROUP);
+        let of = |unit, number| leader(partition_group(unit, PartitionId(number)));
+        for partition in &mut self.partitions {
+            partition.leader = of(shown, partition.id);
+        }
+        for hub in &mut self.hubs {
+            hub.led = (0..hub.partitions)
+                .filter_map(|number| of(UnitId(hub.id), number))
+                .count() as u16;
+        }
+        let leaders: Vec<u64> = meta.partition_groups().filter_map(leader).collect();
+        for node in &mut self.nodes {
+            node.leads = leaders.iter().filter(|leader| **leader == node.id).count();
+        }
+    }
+}
+
+// === impl HubStatus ===
+
+impl HubStatus {
+    fn of(meta: &MetaState, id: UnitId, unit: &UnitRecord) -> HubStatus {
+        let configuration = &unit.settings.configuration;
+        let nodes: BTreeSet<u64> = unit
+            .placement
+            .iter()
+            .flatten()
+            .map(|node| node.get())
+            .collect();
+        HubStatus {
+            id: id.0,
+            name: configuration.name.to_string(),
+            aliases: configuration
+                .aliases
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            partitions: unit.placement.len() as u16,
+            replication: unit.replication,
+            nodes: nodes.into_iter().collect(),
+            led: 0,
+            home: meta
+                .homes
+                .get(&id)
+                .into_iter()
+                .flatten()
+                .map(|node| node.get())
+                .collect(),
+            addresses: meta
+                .addresses_of(id)
+                .map(|(ip, record)| (ip, record.holder.get()))
+                .collect(),
+            moving: meta.move_of(id).map(|moving| moving.phase),
+        }
+    }
+}
+
+// === impl Hub ===
+
+impl Hub {
+    /// The cluster with this hub's partitions, as this node knows them; [`Hub::survey`] asks the other nodes.
+    pub fn status(&self) -> ClusterStatus {
+        let shared = self.shared();
+        let meta = shared.meta_state();
+        let own = meta.placements().filter(|(unit, ..)| *unit == self.id());
+        let partitions = own.map(|(_, id, replicas)| self.partition_status(id, replicas));
+        let clocks = self.cluster().clocks();
+        let nodes = meta.nodes.iter().map(|(node, record)| NodeStatus {
+            id: node.get(),
+            address: record.address.clone(),
+            incarnation: record.start.incarnation.0,
+            reachable: *node == shared.me || shared.network.is_up(*node),
+            leads: 0,
+            replicas: meta
+                .placements()
+                .filter(|(.., replicas)| replicas.contains(node))
+                .count(),
+            clock_offset_seconds: clocks.offsets.get(node).map(|ms| *ms as f64 / 1000.0),
+            newest_level: match *node == shared.me {
+                true => Some(shared.config.newest_level.0),
+                false => shared.network.newest_level(*node).map(|level| level.0),
+            },
+            needed: None,
+            release: None,
+            free_bytes: None,
+        });
+        let mut status = ClusterStatus {
+            name: shared.config.name.clone(),
+            answered_by: shared.me.get(),
+            meta_leader: None,
+            nodes: nodes.collect(),
+            hubs: meta
+                .units
+                .iter()
+                .map(|(id, unit)| HubStatus::of(&meta, *id, unit))
+                .collect(),
+            hub: self.label(),
+            partitions: partitions.collect(),
+            time: self.cluster().clock().now().to_iso(),
+            clock: clocks.source,
+            level: meta.level.0,
+            newest_level: shared.config.newest_level.0,
+            problems: Vec::new(),
+            notes: Vec::new(),
+        };
+        let leader = |group| Some(shared.live_leader(&shared.group(group)?)?.get());
+        status.set_leaders(&meta, self.id(), leader);
+        status
+    }
+
+    fn partition_status(&self, id: PartitionId, replicas: &[NodeId]) -> PartitionStatus {
+        let hosted = self.partition(id);
+        let mut status = PartitionStatus {
+            id: id.get(),
+            leader: None,
+            replicas: replicas.iter().map(|node| node.get()).collect(),
+            voters: Vec::new(),
+            copies: Vec::new(),
+            term: None,
+            last_log_index: None,
+            applied_index: None,
+            purged_index: None,
+            replicated: None,
+            dated_ahead_seconds: None,
+        };
+        if let Some(partition) = hosted {
+            let group = &partition.inner.group;
+            let metrics = group.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            status.term = Some(metrics.current_term);
+            status.last_log_index = metrics.last_log_index;
+            status.applied_index = metrics.last_applied.map(|at| at.index);
+            status.purged_index = metrics.purged.map(|at| at.index);
+            let replicated = metrics.replication.as_ref();
+            status.replicated = replicated.map(|known| {
+                let known = known.iter();
+                known.map(|(id, at)| (*id, at.map(|at| at.index))).collect()
+            });
+            status.voters = metrics.membership_config.voter_ids().collect();
+            let newest = partition.reader().bounds().last_enqueued_at;
+            status.dated_ahead_seconds =
+                Some(newest.since(self.cluster().clock().now()).as_secs_f64());
+        }
+        status
+    }
+}

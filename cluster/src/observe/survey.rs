@@ -1,0 +1,306 @@
+//! The cluster's status as the leaders of all groups report it, with its problems.
+
+mod nodes;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use roost_engine::GroupId;
+use roost_model::{NodeId, PartitionId, UnitId};
+
+use crate::control::clock_sync::amount;
+use crate::control::removal::{Led, check_dispensable};
+use crate::hub::Hub;
+use crate::ids::partition_group;
+use crate::meta::MetaState;
+use crate::observe::status::{ClusterStatus, NodeStatus};
+
+/// Seconds by which a clock may be off without a word.
+const CLOCK_TOLERATED: f64 = 1.0;
+/// Seconds by which an event may be dated ahead without a word.
+const DATE_TOLERATED: f64 = 10.0;
+
+// === impl Hub ===
+
+impl Hub {
+    /// The cluster as the leaders of its groups know it, with this hub's partitions, the problems of all hubs, and
+    /// the nodes that it can do without. Takes a second or two when nodes do not answer.
+    pub async fn survey(&self) -> ClusterStatus {
+        let shared = self.shared();
+        let meta = shared.meta_state();
+        let reachable = |node: &NodeId| shared.reaches(*node);
+        let there: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
+        let (mut leaders, mut led) = (BTreeMap::new(), BTreeMap::new());
+        let (answers, addresses, reports) = tokio::join!(
+            shared.ask_leaders(&there),
+            self.cluster().addresses(),
+            shared.ask_reports()
+        );
+        for (node, groups) in answers {
+            leaders.extend(groups.iter().map(|led| (led.group, node.get())));
+            led.extend(groups.into_iter().map(|led| (led.group, led)));
+        }
+        // Read afterwards: an answer may have taken long.
+        let (meta, mut status) = (shared.meta_state(), self.status());
+        status.set_leaders(&meta, self.id(), |group| leaders.get(&group.0).copied());
+        for partition in &mut status.partitions {
+            let group = partition_group(self.id(), PartitionId(partition.id));
+            let voters = led.get(&group.0).map(all_voters).unwrap_or_default();
+            partition.copies = voters.into_iter().map(NodeId::get).collect();
+        }
+        for node in status.nodes.iter_mut().filter(|node| node.reachable) {
+            let checked = check_dispensable(NodeId(node.id), &there, &meta, &led, &reports);
+            node.needed = checked.err().map(|error| error.to_string());
+        }
+        status.problems = problems(&status, &meta, &led);
+        status
+            .problems
+            .extend(addresses.into_iter().filter_map(|status| {
+                let (ip, hub, node) = (status.address, status.hub, status.node);
+                Some(format!(
+                    "address {ip} of {hub} at node {node}: {}",
+                    status.problem?
+                ))
+            }));
+        status.notes = notes(&status);
+        nodes::add_reports(&mut status, &meta, &reports);
+        status
+    }
+}
+
+fn all_voters(led: &Led) -> BTreeSet<NodeId> {
+    led.voters.iter().flatten().copied().collect()
+}
+
+fn problems(status: &ClusterStatus, meta: &MetaState, led: &BTreeMap<u32, Led>) -> Vec<String> {
+    let mut problems: Vec<String> = status.nodes.iter().filter_map(absence).collect();
+    if status.meta_leader.is_none() {
+        problems.push("the meta group has no leader: too many nodes are down".to_owned());
+    }
+    let of = |group: GroupId| led.get(&group.0);
+    let leaderless = list_partitions(meta, |group, _| of(group).is_none());
+    problems.extend(leaderless.map(|list| format!("no leader: {list}")));
+    let moving = list_partitions(meta, |group, wanted| {
+        of(group).is_some_and(|led| all_voters(led) != wanted.iter().copied().collect())
+    });
+    problems.extend(moving.map(|list| format!("copies are on their way: {list}")));
+    for node in status.nodes.iter().filter(|node| node.reachable) {
+        let id = NodeId(node.id);
+        let lags = |led: &Led| all_voters(led).contains(&id) && !led.reached.contains(&id);
+        let behind = list_partitions(meta, |group, _| of(group).is_some_and(lags));
+        problems.extend(behind.map(|list| format!("node {id} is behind: {list}")));
+    }
+    problems
+}
+
+/// Names the partitions that meet a condition on their group and their wanted nodes, if any does.
+fn list_partitions(
+    meta: &MetaState,
+    condition: impl Fn(GroupId, &[NodeId]) -> bool,
+) -> Option<String> {
+    const HUBS_SHOWN: usize = 3;
+    let mut hubs: BTreeMap<UnitId, Vec<u16>> = BTreeMap::new();
+    for (unit, partition, wanted) in meta.placements() {
+        if condition(partition_group(unit, partition), wanted) {
+            hubs.entry(unit).or_default().push(partition.get());
+        }
+    }
+    let rest = (hubs.len() > HUBS_SHOWN).then(|| format!("{} hubs in all", hubs.len()));
+    let shown = hubs.into_iter().take(HUBS_SHOWN);
+    let shown =
+        shown.map(|(unit, partitions)| list(partitions.into_iter()) + &meta.hub_suffix(unit));
+    let parts: Vec<String> = shown.chain(rest).collect();
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+fn absence(node: &NodeStatus) -> Option<String> {
+    let id = node.id;
+    match (node.reachable, node.incarnation) {
+        (true, _) => None,
+        (false, 0) => Some(format!("node {id} has joined and was never started")),
+        (false, _) => Some(format!("node {id} is down")),
+    }
+}
+
+fn notes(status: &ClusterStatus) -> Vec<String> {
+    let clocks = status.nodes.iter().filter_map(|node| {
+        let offset = node.clock_offset_seconds?;
+        (offset.abs() > CLOCK_TOLERATED).then(|| {
+            let direction = if offset > 0.0 { "ahead" } else { "behind" };
+            let by = amount((offset * 1000.0) as i64);
+            format!(
+                "the clock of node {} is {by} {direction}: look at its NTP",
+                node.id
+            )
+        })
+    });
+    let dates = status.partitions.iter().filter_map(|partition| {
+        let ahead = partition.dated_ahead_seconds?;
+        (ahead > DATE_TOLERATED).then(|| {
+            let by = amount((ahead * 1000.0) as i64);
+            format!("partition {} has events dated {by} ahead", partition.id)
+        })
+    });
+    let upgrade = (status.level < status.newest_level).then(|| {
+        "an upgrade is not finished: when all nodes run the new release, and none is to go back, run \
+         `roost cluster upgrade`"
+            .to_owned()
+    });
+    let moving = status.hubs.iter().filter(|hub| hub.moving.is_some());
+    let moving = moving.map(|hub| {
+        format!(
+            "{0} is moving: `roost hub move {0}` shows how far it is",
+            hub.name
+        )
+    });
+    clocks.chain(dates).chain(upgrade).chain(moving).collect()
+}
+
+/// `partition 3`, `partitions 1, 2, 3 and 9 more`.
+fn list(mut partitions: impl ExactSizeIterator<Item = u16>) -> String {
+    const SHOWN: usize = 8;
+    let count = partitions.len();
+    let shown: Vec<String> = partitions
+        .by_ref()
+        .take(SHOWN)
+        .map(|id| id.to_string())
+        .collect();
+    let shown = shown.join(", ");
+    match count {
+        1 => format!("partition {shown}"),
+        _ if count <= SHOWN => format!("partitions {shown}"),
+        _ => format!("partitions {shown} and {} more", count - SHOWN),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::FIRST_UNIT;
+    use crate::meta::samples::with_hubs;
+    use crate::observe::status::PartitionStatus;
+    use crate::time::TimeSource;
+
+    /// Three nodes and one partition, all of it as it should be.
+    pub(super) fn status() -> ClusterStatus {
+        let node = |id| NodeStatus {
+            id,
+            address: String::new(),
+            incarnation: 1,
+            reachable: true,
+            leads: 0,
+            replicas: 1,
+            clock_offset_seconds: Some(0.01),
+            newest_level: Some(2),
+            needed: None,
+            release: None,
+            free_bytes: None,
+        };
+        let partition = PartitionStatus {
+            id: 0,
+            leader: Some(1),
+            replicas: vec![2, 1, 3],
+            voters: vec![],
+            copies: vec![1, 2, 3],
+            term: None,
+            last_log_index: None,
+            applied_index: None,
+            purged_index: None,
+            replicated: None,
+            dated_ahead_seconds: Some(0.0),
+        };
+        ClusterStatus {
+            name: "roost".into(),
+            answered_by: 1,
+            meta_leader: Some(1),
+            nodes: [1, 2, 3].map(node).into(),
+            hubs: vec![],
+            hub: String::new(),
+            partitions: vec![partition],
+            time: String::new(),
+            clock: TimeSource::Agreed,
+            level: 2,
+            newest_level: 2,
+            problems: vec![],
+            notes: vec![],
+        }
+    }
+
+    fn led(reached: &[u64]) -> BTreeMap<u32, Led> {
+        let group = partition_group(FIRST_UNIT, PartitionId(0)).0;
+        let led = Led {
+            group,
+            voters: vec![[1, 2, 3].map(NodeId).into()],
+            reached: reached.iter().copied().map(NodeId).collect(),
+        };
+        BTreeMap::from([(group, led)])
+    }
+
+    #[test]
+    fn nothing_is_said_of_a_cluster_that_is_whole() {
+        let none: [String; 0] = [];
+        assert_eq!(
+            problems(&status(), &with_hubs(&[1]), &led(&[1, 2, 3])),
+            none
+        );
+        assert_eq!(notes(&status()), none);
+    }
+
+    #[test]
+    fn each_thing_that_is_wrong_is_named() {
+        let mut broken = status();
+        (broken.nodes[1].reachable, broken.nodes[2].reachable) = (false, false);
+        broken.nodes[2].incarnation = 0;
+        (broken.meta_leader, broken.partitions[0].leader) = (None, None);
+        let expected = [
+            "node 2 is down",
+            "node 3 has joined and was never started",
+            "the meta group has no leader: too many nodes are down",
+            "no leader: partition 0",
+        ];
+        assert_eq!(
+            problems(&broken, &with_hubs(&[1]), &BTreeMap::new()),
+            expected
+        );
+
+        let mut moving = with_hubs(&[1]);
+        moving.units.get_mut(&FIRST_UNIT).unwrap().placement[0] = [1, 2, 4].map(NodeId).into();
+        let expected = [
+            "copies are on their way: partition 0",
+            "node 3 is behind: partition 0",
+        ];
+        assert_eq!(problems(&status(), &moving, &led(&[1, 2])), expected);
+    }
+
+    #[test]
+    fn clocks_dates_and_an_unfinished_upgrade_are_noted() {
+        let mut odd = status();
+        odd.nodes[2].clock_offset_seconds = Some(-172_800.0);
+        odd.partitions[0].dated_ahead_seconds = Some(3600.0);
+        odd.level = 1;
+        let notes = notes(&odd);
+        assert_eq!(
+            notes[0],
+            "the clock of node 3 is 2days behind: look at its NTP"
+        );
+        assert_eq!(notes[1], "partition 0 has events dated 1h ahead");
+        assert!(notes[2].contains("roost cluster upgrade"), "{}", notes[2]);
+    }
+
+    #[test]
+    fn problems_of_several_hubs_name_the_hubs() {
+        let meta = with_hubs(&[1, 2, 1, 1, 1]);
+        let expected = "no leader: partitions 0, 1 of hub1.local; partition 0 of hub2.local; \
+                        partition 0 of hub3.local; 4 hubs in all";
+        assert_eq!(problems(&status(), &meta, &led(&[1, 2, 3])), [expected]);
+    }
+
+    #[test]
+    fn long_lists_are_cut() {
+        assert_eq!(list([3].into_iter()), "partition 3");
+        let many: Vec<u16> = (0..12).collect();
+        assert_eq!(
+            list(many.into_iter()),
+            "partitions 0, 1, 2, 3, 4, 5, 6, 7 and 4 more"
+        );
+    }
+}

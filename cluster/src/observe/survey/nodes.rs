@@ -1,0 +1,141 @@
+//! Adds to the cluster's status what the nodes report of themselves: releases, disks, replicas that differ, and hubs
+//! that have lost their quorum.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use roost_engine::GroupId;
+use roost_model::{Level, NodeId, UnitId};
+
+use crate::control::quorum_loss::QuorumLoss;
+use crate::control::report::{NodeReport, Reports};
+use crate::ids::list_nodes;
+use crate::meta::MetaState;
+use crate::observe::status::{ClusterStatus, describe_difference};
+
+/// A disk is full below both of these: the next flush of a database may not fit.
+const FULL_BYTES: f64 = (128u64 << 20) as f64;
+const FULL_SHARE: f64 = 0.05;
+/// It is nearly full below both of these.
+const NEARLY_FULL_BYTES: f64 = (1u64 << 30) as f64;
+const NEARLY_FULL_SHARE: f64 = 0.15;
+
+pub(super) fn add_reports(status: &mut ClusterStatus, meta: &MetaState, reports: &Reports) {
+    for node in &mut status.nodes {
+        let report = reports.0.get(&NodeId(node.id));
+        node.free_bytes = report.map(|report| report.free_bytes as u64);
+        node.release = report.map(|report| report.release.clone());
+        if report.is_none() {
+            node.release = node
+                .newest_level
+                .and_then(earlier_release)
+                .map(str::to_owned);
+        }
+    }
+    for (node, report) in &reports.0 {
+        let free = format!("{:.0} MB are free", report.free_bytes / 1e6);
+        if is_below(report, FULL_BYTES, FULL_SHARE) {
+            let problem = format!(
+                "the disk of node {node} is full: {free}, and a node that cannot write exits"
+            );
+            status.problems.push(problem);
+        } else if is_below(report, NEARLY_FULL_BYTES, NEARLY_FULL_SHARE) {
+            status
+                .notes
+                .push(format!("the disk of node {node} is nearly full: {free}"));
+        }
+        for (group, replica) in &report.replicas {
+            let name = || meta.group_name(GroupId(*group));
+            if !replica.difference.is_empty() {
+                status
+                    .problems
+                    .push(describe_difference(&name(), &replica.difference));
+            }
+            // Both sides know of a contradiction; the one with the lower id names it.
+            let is_named_here = |peer: &&NodeId| *peer > node || !reports.0.contains_key(peer);
+            for peer in replica.contradicted_by.iter().filter(is_named_here) {
+                status.problems.push(format!(
+                    "the logs of {} at nodes {node} and {peer} contradict each other: start its other replicas, so \
+                     that a majority decides",
+                    name()
+                ));
+            }
+        }
+    }
+    if status.meta_leader.is_some() {
+        status.notes.extend(rescue_advice(meta, reports));
+    }
+}
+
+/// The releases that answer no report.
+fn earlier_release(newest_level: u8) -> Option<&'static str> {
+    match Level(newest_level) {
+        Level::FIRST => Some("0.1.0"),
+        level if level <= Level::ROUTES => Some("0.2.0"),
+        _ => None,
+    }
+}
+
+fn is_below(report: &NodeReport, bytes: f64, share: f64) -> bool {
+    report.free_bytes < bytes.min(report.disk_bytes * share)
+}
+
+fn rescue_advice(meta: &MetaState, reports: &Reports) -> impl Iterator<Item = String> {
+    let mut hubs = BTreeMap::<UnitId, BTreeSet<NodeId>>::new();
+    for loss in QuorumLoss::find(meta, reports) {
+        hubs.entry(loss.unit).or_default().extend(loss.down);
+    }
+    hubs.into_iter().map(|(unit, down)| {
+        let hub = meta.hub_label(unit);
+        match down.iter().any(|node| meta.nodes.contains_key(node)) {
+            true => format!(
+                "{hub} has lost its quorum: bring {} back; if the data there is gone for good, run `roost hub rescue {hub}`",
+                list_nodes(down)
+            ),
+            false => format!("{hub} has lost its quorum with nodes that were removed: run `roost hub rescue {hub}`"),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::report::ReplicaReport;
+    use crate::ids::partition_group;
+    use crate::meta::samples::with_hubs;
+    use crate::observe::survey::tests::status;
+
+    #[test]
+    fn full_disks_and_differences_are_problems_and_earlier_releases_are_named() {
+        let disk = |free_bytes| NodeReport {
+            release: "9.9.9".to_owned(),
+            free_bytes,
+            disk_bytes: 1e10,
+            reaches: [NodeId(3)].into(),
+            ..NodeReport::default()
+        };
+        let mut leader = disk(0.0);
+        let replica = ReplicaReport {
+            difference: vec![vec![NodeId(2)], vec![NodeId(1), NodeId(3)]],
+            ..ReplicaReport::default()
+        };
+        let group = partition_group(UnitId(0), Default::default());
+        leader.replicas.insert(group.0, replica);
+        let reports = Reports([(NodeId(1), leader), (NodeId(2), disk(5e8))].into());
+        let mut status = status();
+        add_reports(&mut status, &with_hubs(&[1]), &reports);
+        let expected = [
+            "the disk of node 1 is full: 0 MB are free, and a node that cannot write exits",
+            "the replicas of partition 0 differ (nodes 1, 3 against node 2): replace node 2",
+        ];
+        assert_eq!(status.problems, expected);
+        assert_eq!(
+            status.notes,
+            ["the disk of node 2 is nearly full: 500 MB are free"]
+        );
+        let releases = status
+            .nodes
+            .iter()
+            .map(|node| node.release.as_deref().unwrap());
+        assert_eq!(Vec::from_iter(releases), ["9.9.9", "9.9.9", "0.2.0"]);
+    }
+}

@@ -1,0 +1,11 @@
+//! The replicas on one node: Raft groups, their databases, and the way into a partition's log.
+
+pub(crate) mod confirm;
+pub(crate) mod group;
+pub(crate) mod health;
+pub(crate) mod hosted_unit;
+pub(crate) mod node_jitter;
+pub(crate) mod partition;
+pub(crate) mod proposer;
+pub(crate) mod raft;
+pub(crate) mod storage;

@@ -1,0 +1,403 @@
+//! One hosted replica of a Raft group, and the role it plays at the moment.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::errors::Fatal;
+use openraft::raft::linearizable_read::LinearizerOption;
+use openraft::{Config, RaftState, ServerState};
+use roost_engine::{GroupId, SeededBug};
+use roost_model::NodeId;
+use tokio::sync::watch;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::config::{ClusterSettings, RaftTimings};
+use crate::net::rpc::Network;
+use crate::replica::confirm::{Claim, Confirmer};
+use crate::replica::raft::Raft;
+use crate::replica::raft::encoding::term_of;
+use crate::replica::raft::guard::HistoryGuard;
+use crate::replica::raft::log_store::LogStore;
+use crate::replica::raft::machine::Machine;
+use crate::replica::raft::network::PeerFactory;
+use crate::replica::raft::state_machine::{Flushed, StateMachine};
+use crate::replica::raft::types::{LogId, TypeConfig};
+use crate::replica::storage::Storage;
+
+const LOOK_AGAIN: Duration = Duration::from_millis(20);
+
+/// A replica's role in its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Follows, or takes part in an election when no leader is known.
+    Follower {
+        /// The leader, as far as this replica knows.
+        leader: Option<NodeId>,
+    },
+    /// Leads, and has applied everything that was committed before its term.
+    Leader {
+        /// The term that fences its proposals.
+        term: u64,
+    },
+}
+
+/// A running replica.
+#[derive(Debug, Clone)]
+pub(crate) struct Group {
+    pub(crate) id: GroupId,
+    pub(crate) raft: Raft,
+    pub(crate) role: watch::Receiver<Role>,
+    /// Last log id of this replica's deleted predecessor. Until the new log reaches it, the replica stands for no
+    /// election.
+    pub(crate) promised: Option<LogId>,
+    pub(crate) log: LogStore,
+    pub(crate) guard: Arc<HistoryGuard>,
+    /// Whether readers may use it: its history has been compared with those of its peers, and none contradicts it.
+    pub(crate) is_trusted: Arc<AtomicBool>,
+    /// Up to where its log can be purged.
+    pub(crate) flushed: Flushed,
+    /// The last term in which it was told to hand over, and from then on wrote no more.
+    handed_over: Arc<AtomicU64>,
+    me: NodeId,
+    confirmer: Arc<Confirmer>,
+    /// Cancelled when the state machine is gone. Its task may outlive the Raft core.
+    pub(crate) machine_dropped: CancellationToken,
+    _watcher: Arc<DropGuard>,
+}
+
+/// The parts of its node that a replica needs.
+pub(crate) struct Host<'a> {
+    pub(crate) config: &'a ClusterSettings,
+    pub(crate) storage: &'a Storage,
+    pub(crate) network: &'a Network,
+    pub(crate) confirmer: &'a Arc<Confirmer>,
+}
+
+/// A leader's own view of its leadership, not yet confirmed by a majority.
+pub(crate) struct LeadershipView {
+    pub(crate) term: u64,
+    /// Whose majority must stand by it: of both sets while voters change.
+    pub(crate) voters: Vec<BTreeSet<u64>>,
+    /// The last committed entry, once one of its own term is.
+    pub(crate) position: Option<u64>,
+}
+
+// === impl Role ===
+
+impl Role {
+    /// The leader that this replica would send a caller to.
+    pub fn leader(self, me: NodeId) -> Option<NodeId> {
+        match self {
+            Role::Follower { leader } => leader,
+            Role::Leader { .. } => Some(me),
+        }
+    }
+}
+
+// === impl LeadershipView ===
+
+impl LeadershipView {
+    fn of(state: &RaftState<TypeConfig>, me: u64) -> Option<LeadershipView> {
+        let vote = state.vote_ref();
+        if !vote.committed || vote.leader_id.voted_for != me {
+            return None;
+        }
+        let term = vote.leader_id.term;
+        let committed = state.local_committed();
+        let committed = committed.filter(|id| term_of(id.committed_leader_id()) == term);
+        let newest = state.membership_state.effective();
+        Some(LeadershipView {
+            term,
+            voters: newest.get_joint_config().clone(),
+            position: committed.map(|id| id.index),
+        })
+    }
+}
+
+// === impl Group ===
+
+impl Group {
+    pub(crate) async fn open(id: GroupId, machine: Machine, host: Host<'_>) -> io::Result<Group> {
+        let mut config = raft_config(&host.config.raft).map_err(io::Error::other)?;
+        let storage = host.storage;
+        let log = LogStore::new(storage.log.group(id).map_err(io::Error::other)?);
+        let promised = log.promised()?;
+        let is_whole = log.last_log_id()? >= promised;
+        config.enable_elect = is_whole;
+        // A disk that fails may have said that it holds what it has lost. Its replicas get that again; without
+        // this they would never follow again. Older copies of the data are refused at their start.
+        config.allow_log_reversion = Some(!host.config.trusts_disks);
+        let flushed = Flushed::default();
+        let state_machine = StateMachine::new(machine, storage.staging.clone(), flushed.clone());
+        let machine_dropped = state_machine.dropped.clone();
+        let guard = HistoryGuard::new(
+            id,
+            host.network.clone(),
+            log.clone(),
+            host.config.newest_level,
+        );
+        let peers = PeerFactory {
+            group: id,
+            network: host.network.clone(),
+            log: log.clone(),
+            guard: guard.clone(),
+        };
+        let raft = Raft::new(
+            host.config.me().get(),
+            Arc::new(config),
+            peers,
+            log.clone(),
+            state_machine,
+        )
+        .await
+        .map_err(io::Error::other)?;
+        if !is_whole {
+            tokio::spawn(elect_once_whole(raft.clone(), promised));
+        }
+        let stop = CancellationToken::new();
+        let (publish, role) = watch::channel(Role::Follower { leader: None });
+        tokio::spawn(watch_role(raft.clone(), publish, stop.clone()));
+        Ok(Group {
+            id,
+            raft,
+            role,
+            promised,
+            is_trusted: Arc::new(AtomicBool::new(log.is_empty())),
+            log,
+            guard,
+            flushed,
+            handed_over: Arc::default(),
+            me: host.config.me(),
+            confirmer: host.confirmer.clone(),
+            machine_dropped,
+            _watcher: Arc::new(stop.drop_guard()),
+        })
+    }
+
+    /// Waits until every write acknowledged before the call is visible to local reads (ReadIndex).
+    /// Fails when this replica does not lead.
+    pub(crate) async fn read_barrier(&self) -> Result<(), NotLeading> {
+        if SeededBug::StaleRead.is_in() && self.raft.is_leader() {
+            return Ok(());
+        }
+        self.try_read_barrier().await.ok_or_else(|| NotLeading {
+            leader: self.known_leader(),
+        })
+    }
+
+    /// The position to wait for is taken first, in the belief that this replica leads; then a majority
+    /// says that it does, in the same term.
+    async fn try_read_barrier(&self) -> Option<()> {
+        let view = self.leadership_view().await?;
+        let position = match view.position {
+            Some(position) => position,
+            None => self.first_position(view.term).await?,
+        };
+        let claim = Claim {
+            group: self.id,
+            term: view.term,
+        };
+        if !self.confirmer.is_confirmed(claim, &view.voters).await {
+            return None;
+        }
+        self.applied(position).await
+    }
+
+    /// This replica's view of its leadership; none if it does not take itself for the leader.
+    pub(crate) async fn leadership_view(&self) -> Option<LeadershipView> {
+        let me = self.me.get();
+        let look = move |state: &RaftState<TypeConfig>| LeadershipView::of(state, me);
+        self.raft.with_raft_state(look).await.ok()?
+    }
+
+    /// Waits until this replica has applied the log up to a place. None when it has stopped.
+    pub(crate) async fn applied(&self, position: u64) -> Option<()> {
+        let applied = self.raft.metrics().borrow_watched().last_applied;
+        if applied.is_some_and(|applied| applied.index >= position) {
+            return Some(());
+        }
+        let wait = self.raft.wait(None);
+        let applied = wait.applied_index_at_least(Some(position), "a read barrier");
+        applied.await.ok().map(drop)
+    }
+
+    /// Where a leader's own term begins, which it has not committed anything of yet.
+    async fn first_position(&self, term: u64) -> Option<u64> {
+        let unconfirmed = LinearizerOption::new(None, true);
+        let linearizer = self.raft.get_read_linearizer(unconfirmed).await.ok()?;
+        let read = linearizer.read_log_id();
+        (term_of(read.committed_leader_id()) == term).then(|| read.index())
+    }
+
+    /// Hands leadership to a voter. This leadership ends, whichever voter is elected next.
+    pub(crate) async fn hand_over(&self, to: NodeId) -> Result<(), Fatal<TypeConfig>> {
+        if let Role::Leader { term } = *self.role.borrow() {
+            self.handed_over.fetch_max(term, Ordering::Relaxed);
+        }
+        self.raft.trigger().transfer_leader(to.get()).await
+    }
+
+    /// Whether a leadership of this replica was handed over, though nobody may have taken it yet.
+    pub(crate) fn has_handed_over(&self, term: u64) -> bool {
+        self.handed_over.load(Ordering::Relaxed) >= term
+    }
+
+    /// Whether its log has everything again that an earlier log of it had, which was destroyed.
+    ///
+    /// A log that is sent anew tells first of memberships that are long over. In one of them this node may be a
+    /// majority by itself, so it stands for no election before.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.raft.data_metrics().borrow_watched().last_log >= self.promised
+    }
+
+    /// Whether it ended without being told to.
+    pub(crate) fn has_panicked(&self) -> bool {
+        self.role.has_changed().is_err()
+    }
+
+    pub(crate) fn known_leader(&self) -> Option<NodeId> {
+        let metrics = self.raft.server_metrics();
+        metrics.borrow_watched().current_leader.map(NodeId)
+    }
+
+    /// The sets of voters of its newest membership: two while they change. Asks the core, because a replica that was
+    /// just opened has published nothing yet.
+    pub(crate) async fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
+        let look = |state: &RaftState<TypeConfig>| {
+            state
+                .membership_state
+                .effective()
+                .get_joint_config()
+                .clone()
+        };
+        self.raft.with_raft_state(look).await.unwrap_or_default()
+    }
+
+    pub(crate) fn may_serve(&self) -> bool {
+        self.is_trusted.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn voters(&self) -> Vec<NodeId> {
+        self.raft.voter_ids().map(NodeId).collect()
+    }
+
+    pub(crate) async fn shutdown(&self) {
+        if let Err(error) = self.raft.shutdown().await {
+            tracing::warn!(group = self.id.0, %error, "a replica did not stop cleanly");
+        }
+    }
+}
+
+/// This replica cannot answer for its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("this replica does not lead")]
+pub struct NotLeading {
+    /// The leader, if known.
+    pub leader: Option<NodeId>,
+}
+
+/// Lets a replica stand for election from when it [is whole](Group::is_whole).
+async fn elect_once_whole(raft: Raft, promised: Option<LogId>) {
+    let mut metrics = raft.data_metrics();
+    while metrics.borrow_watched().last_log < promised {
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
+    raft.runtime_config().elect(true);
+}
+
+/// Publishes the role for as long as the replica runs; one that has stopped leads nothing.
+async fn watch_role(raft: Raft, publish: watch::Sender<Role>, stop: CancellationToken) {
+    follow_role(raft, &publish, stop).await;
+    publish.send_replace(Role::Follower { leader: None });
+}
+
+/// Leadership is announced only once an entry of its own term is applied, so the layer above sees
+/// everything that earlier leaders acknowledged.
+async fn follow_role(raft: Raft, publish: &watch::Sender<Role>, stop: CancellationToken) {
+    let mut metrics = raft.server_metrics();
+    loop {
+        let (leads, term, leader) = {
+            let now = metrics.borrow_watched();
+            (
+                now.state == ServerState::Leader,
+                now.vote.leader_id.term,
+                now.current_leader,
+            )
+        };
+        let announced = *publish.borrow() == Role::Leader { term };
+        if leads && !announced {
+            let follower = Role::Follower { leader: None };
+            publish.send_if_modified(|role| std::mem::replace(role, follower) != follower);
+            tokio::select! {
+                () = stop.cancelled() => return,
+                begun = has_begun(&raft, term) => {
+                    if !begun {
+                        // These metrics may not show yet that leadership was lost.
+                        tokio::time::sleep(LOOK_AGAIN).await;
+                        continue;
+                    }
+                    publish.send_replace(Role::Leader { term });
+                }
+            }
+        } else if !leads {
+            let role = Role::Follower {
+                leader: leader.map(NodeId),
+            };
+            publish.send_if_modified(|current| std::mem::replace(current, role) != role);
+        }
+        tokio::select! {
+            () = stop.cancelled() => return,
+            changed = metrics.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+/// Waits until a leader has applied the entry with which its term begins. False when the leadership ends
+/// before that.
+async fn has_begun(raft: &Raft, term: u64) -> bool {
+    let mut metrics = raft.metrics();
+    loop {
+        {
+            let now = metrics.borrow_watched();
+            if now.state != ServerState::Leader || now.vote.leader_id.term != term {
+                return false;
+            }
+            let applied = now.last_applied.as_ref();
+            if applied.is_some_and(|id| term_of(id.committed_leader_id()) == term) {
+                return true;
+            }
+        }
+        if metrics.changed().await.is_err() {
+            return false;
+        }
+    }
+}
+
+fn raft_config(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
+    let heartbeat = timings.heartbeat.as_millis() as u64;
+    Config {
+        cluster_name: "roost".into(),
+        heartbeat_interval: heartbeat,
+        heartbeat_min_interval: Some(heartbeat * 4 / 5),
+        election_timeout_min: timings.election_min.as_millis() as u64,
+        election_timeout_max: timings.election_max.as_millis() as u64,
+        // A leader that reaches only a minority would keep it from electing with the others, for ever.
+        quorum_loss_probe_interval: Some(2 * timings.election_max.as_millis() as u64),
+        install_snapshot_timeout: 600_000,
+        max_payload_entries: 256,
+        // `maintenance.rs` purges: it knows which nodes are away.
+        max_in_snapshot_log_to_keep: u64::MAX,
+        // Snapshots are taken by the node's flush schedule, one flush for all groups.
+        snapshot_policy: openraft::SnapshotPolicy::Never,
+        enable_pre_vote: Some(true),
+        enable_leader_restore: Some(false),
+        ..Default::default()
+    }
+    .validate()
+}

@@ -1,0 +1,158 @@
+//! Keeps a replica apart from replicas of another [history](super::history).
+//!
+//! A candidate compares histories with each voter, and a leader with each follower before its first entry of a term
+//! and after each broken link. Where they contradict each other no vote counts and no entry is sent.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use parking_lot::Mutex;
+use roost_engine::GroupId;
+use roost_model::{Level, NodeId};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::history::History;
+use super::log_store::LogStore;
+use crate::net::message_kinds;
+use crate::net::peer_call::{self, AskError, PeerCall};
+use crate::net::rpc::Network;
+
+/// Asks a peer to compare its log of a group with the caller's.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct CompareHistory {
+    pub(crate) group: u32,
+    history: History,
+    /// What the caller has found in the peer's last answer. The peer may not be able to see it from its side.
+    found: Option<u64>,
+}
+
+/// The peer's history, and the contradiction that it has found.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct Compared {
+    history: History,
+    found: Option<u64>,
+}
+
+impl PeerCall for CompareHistory {
+    const KIND: u8 = message_kinds::HISTORY;
+    const LEVEL: Level = Level::DOCUMENTS;
+    const TIMEOUT: Duration = Duration::from_secs(3);
+    type Answer = Compared;
+}
+
+/// Why a peer is left out.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Excluded {
+    #[error("its log and this one contradict each other at entry {0}")]
+    Contradiction(u64),
+    #[error("it has entry {0}, which this leader lacks")]
+    Ahead(u64),
+    #[error(transparent)]
+    Unanswered(#[from] AskError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// One replica's knowledge of its peers' histories.
+#[derive(Debug)]
+pub(crate) struct HistoryGuard {
+    group: GroupId,
+    network: Network,
+    log: LogStore,
+    /// False in a simulated node of an earlier release.
+    is_enabled: bool,
+    /// The term and the link in which each follower was compared.
+    admitted: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
+    /// The peers whose logs contradict this one, each with the index of an entry.
+    contradictions: watch::Sender<BTreeMap<NodeId, u64>>,
+}
+
+impl HistoryGuard {
+    pub(crate) fn new(
+        group: GroupId,
+        network: Network,
+        log: LogStore,
+        newest: Level,
+    ) -> Arc<HistoryGuard> {
+        Arc::new(HistoryGuard {
+            group,
+            network,
+            log,
+            is_enabled: newest >= CompareHistory::LEVEL,
+            admitted: Mutex::default(),
+            contradictions: watch::Sender::default(),
+        })
+    }
+
+    pub(crate) fn contradictions(&self) -> watch::Receiver<BTreeMap<NodeId, u64>> {
+        self.contradictions.subscribe()
+    }
+
+    /// Compares histories with a peer, and returns the peer's. A peer of an earlier release has an empty one.
+    pub(crate) async fn compare(&self, peer: NodeId) -> Result<History, Excluded> {
+        if !self.is_enabled {
+            return Ok(History::default());
+        }
+        let question = CompareHistory {
+            group: self.group.0,
+            history: History::of(&self.log)?,
+            found: self.contradictions.borrow().get(&peer).copied(),
+        };
+        let answer = match peer_call::ask(&self.network, peer, &question).await {
+            Err(AskError::OlderRelease) => return Ok(History::default()),
+            answer => answer?,
+        };
+        let found = answer.history.contradiction(&self.log)?.or(answer.found);
+        self.record(peer, found);
+        found.map_or(Ok(answer.history), |index| {
+            Err(Excluded::Contradiction(index))
+        })
+    }
+
+    /// Lets the leader of `term` replicate to a peer.
+    pub(crate) async fn admit_follower(
+        self: &Arc<Self>,
+        peer: NodeId,
+        term: u64,
+    ) -> Result<(), Excluded> {
+        let now = self.network.up_since(peer).map(|link| (term, link));
+        if now.is_some() && self.admitted.lock().get(&peer) == now.as_ref() {
+            return Ok(());
+        }
+        // A task, because a heartbeat gives up sooner than a slow link answers.
+        let guard = Arc::clone(self);
+        let admission = tokio::spawn(async move {
+            let history = guard.compare(peer).await?;
+            if let Some(index) = history.missing_at_leader(&guard.log, term)? {
+                return Err(Excluded::Ahead(index));
+            }
+            guard.admitted.lock().extend(now.map(|now| (peer, now)));
+            Ok(())
+        });
+        admission.await.map_err(io::Error::other)?
+    }
+
+    pub(crate) fn answer(&self, peer: NodeId, question: &CompareHistory) -> io::Result<Compared> {
+        let found = question.history.contradiction(&self.log)?;
+        self.record(peer, found.or(question.found));
+        let history = History::of(&self.log)?;
+        Ok(Compared { history, found })
+    }
+
+    /// Drops what is known of the peers that meet a condition.
+    pub(crate) fn forget(&self, is_gone: impl Fn(NodeId) -> bool) {
+        self.contradictions
+            .send_modify(|known| known.retain(|peer, _| !is_gone(*peer)));
+    }
+
+    fn record(&self, peer: NodeId, found: Option<u64>) {
+        self.contradictions.send_if_modified(|known| match found {
+            Some(index) => known.insert(peer, index).is_none(),
+            None => known.remove(&peer).is_some(),
+        });
+    }
+}

@@ -1,0 +1,405 @@
+//! The leader's side of Raft traffic: one client per group and peer over the node's mux.
+
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt as _};
+use openraft::entry::RaftEntry as _;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::{EmptyNode, OptionalSend};
+use roost_engine::GroupId;
+use roost_model::NodeId;
+use tokio::time::{Instant, timeout_at};
+
+use super::encoding::{
+    append_request_bytes, append_result_from, get_vote, put_snapshot_meta, put_vote,
+    transfer_request_bytes, vote_request_bytes, vote_response_from,
+};
+use super::guard::{Excluded, HistoryGuard};
+use super::log_store::LogStore;
+use super::machine::Export;
+use super::snapshot::SnapshotData;
+use super::types::{LogId, TypeConfig, Vote};
+use crate::blocking;
+use crate::metrics;
+use crate::net::message_kinds;
+use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamReceiver};
+
+/// How long followers may go without being told that the last entries are committed, if nothing else is
+/// to be said. The next entries tell it as well, and under load they are there before.
+const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(3);
+
+/// For how long what a peer has shown may stand for its answers. They also count as signs of life.
+const FRESH: Duration = Duration::from_millis(500);
+
+type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
+type AppendStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+
+/// Makes the clients of one group.
+#[derive(Debug, Clone)]
+pub(crate) struct PeerFactory {
+    pub(crate) group: GroupId,
+    pub(crate) network: Network,
+    pub(crate) log: LogStore,
+    pub(crate) guard: Arc<HistoryGuard>,
+}
+
+/// Raft's requests of one group to one peer.
+#[derive(Debug)]
+pub(crate) struct PeerClient {
+    group: GroupId,
+    target: NodeId,
+    network: Network,
+    log: LogStore,
+    guard: Arc<HistoryGuard>,
+    /// Whether the peer was asked what it has.
+    has_asked: bool,
+    shown: Option<Shown>,
+}
+
+/// The peer has a leader's log up to here.
+#[derive(Debug)]
+struct Shown {
+    leader: Vote,
+    upto: LogId,
+    at: Instant,
+}
+
+// === impl PeerFactory ===
+
+impl RaftNetworkFactory<TypeConfig> for PeerFactory {
+    type Network = PeerClient;
+
+    async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> PeerClient {
+        PeerClient {
+            group: self.group,
+            target: NodeId(target),
+            network: self.network.clone(),
+            log: self.log.clone(),
+            guard: self.guard.clone(),
+            has_asked: false,
+            shown: None,
+        }
+    }
+}
+
+// === impl PeerClient ===
+
+impl PeerClient {
+    /// A message to the group's replica at the peer.
+    fn addressed(&self, message: &[u8]) -> Bytes {
+        let mut out = BytesMut::with_capacity(message.len() + 4);
+        out.put_u32_le(self.group.0);
+        out.put_slice(message);
+        out.freeze()
+    }
+
+    async fn call(
+        &self,
+        kind: u8,
+        message: Bytes,
+        option: RPCOption,
+    ) -> Result<Bytes, RPCError<TypeConfig>> {
+        let payload = self.addressed(&message);
+        self.network
+            .call(self.target, kind, payload, option.hard_ttl())
+            .await
+            .map_err(rpc_error)
+    }
+
+    /// Fails unless the peer's log can follow that of this leader.
+    async fn admit(&self, leader: &Vote) -> Result<(), RPCError<TypeConfig>> {
+        let admitted = self
+            .guard
+            .admit_follower(self.target, leader.leader_id.term);
+        admitted.await.map_err(excluded)
+    }
+
+    /// Asks for a vote, which counts only if the peer's log does not contradict this one.
+    async fn ask_for_vote(
+        &self,
+        kind: u8,
+        request: &VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let vote = self.call(kind, vote_request_bytes(request), option);
+        let (answer, compared) = tokio::join!(vote, self.guard.compare(self.target));
+        let answer = answer?;
+        compared.map_err(excluded)?;
+        vote_response_from(answer).map_err(malformed)
+    }
+
+    /// Sends a new leader's last entry before anything else. openraft looks for the end of what a follower has
+    /// by halves, eight entries and an fsync at a time, and writes wait until a majority is found. Nearly always
+    /// a follower has everything, and says so to this.
+    async fn ask_for_end(
+        &self,
+        first: &AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Option<Shown> {
+        let (before, last) = self.log.tail().ok()??;
+        if last.log_id().leader_id.term > first.vote.leader_id.term {
+            // This leader was deposed meanwhile, and has entries of the next one already.
+            return None;
+        }
+        let request = AppendEntriesRequest {
+            vote: first.vote,
+            prev_log_id: before,
+            entries: vec![last],
+            leader_commit: first.leader_commit,
+        };
+        let message = append_request_bytes(&request);
+        // For a follower that does not answer, or whose log differs, openraft searches as usual.
+        let answer = self
+            .call(message_kinds::APPEND, message, option)
+            .await
+            .ok()?;
+        let upto = append_result_from(answer).ok()?.ok()??;
+        Some(Shown {
+            leader: request.vote,
+            upto,
+            at: Instant::now(),
+        })
+    }
+
+    /// Answers for the peer what it has answered already.
+    fn known(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+        let last = request.entries.last()?.log_id();
+        self.shown = self.shown.take().filter(|shown| {
+            last <= shown.upto && request.vote == shown.leader && shown.at.elapsed() < FRESH
+        });
+        self.shown.is_some().then_some(last)
+    }
+
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: Snapshot,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let SnapshotData::Outgoing(export) = snapshot.snapshot else {
+            let error = io::Error::other("only a local view can be sent");
+            return Err(StreamingError::Unreachable(Unreachable::new(&error)));
+        };
+        self.admit(&vote).await?;
+        let mut header = BytesMut::new();
+        header.put_u32_le(self.group.0);
+        put_vote(&mut header, &vote);
+        put_snapshot_meta(&mut header, &snapshot.meta);
+        let stream = self
+            .network
+            .open(
+                self.target,
+                Lane::Bulk,
+                message_kinds::SNAPSHOT,
+                header.freeze(),
+            )
+            .await
+            .map_err(|error| StreamingError::from(rpc_error(error)))?;
+        let answer = stream_export(stream, export).await;
+        let mut answer =
+            answer.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
+        let vote = get_vote(&mut answer)
+            .map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
+        metrics::snapshot_sent();
+        Ok(SnapshotResponse { vote })
+    }
+}
+
+/// Sends every chunk, waits for credit in between, and returns the peer's one answer.
+async fn stream_export(stream: RpcStream, mut export: Export) -> Result<Bytes, io::Error> {
+    let (mut sender, mut receiver) = stream.split();
+    loop {
+        // The next chunk is read from disk; only as many are in memory as the peer gave credit.
+        let (rest, chunk) = blocking::run_in_background(move || {
+            let chunk = export.next_chunk();
+            (export, chunk)
+        })
+        .await?;
+        export = rest;
+        match chunk? {
+            Some(chunk) => sender.send(chunk).await.map_err(io::Error::other)?,
+            None => break,
+        }
+    }
+    sender.finish().await.map_err(io::Error::other)?;
+    let answer = receiver.recv().await.map_err(io::Error::other)?;
+    answer.ok_or_else(|| io::Error::other("the peer did not install the snapshot"))
+}
+
+fn rpc_error(error: CallError) -> RPCError<TypeConfig> {
+    match error {
+        CallError::TimedOut => RPCError::Network(NetworkError::new(&error)),
+        error => RPCError::Unreachable(Unreachable::new(&error)),
+    }
+}
+
+fn excluded(error: Excluded) -> RPCError<TypeConfig> {
+    RPCError::Unreachable(Unreachable::new(&error))
+}
+
+fn malformed(error: super::encoding::Malformed) -> RPCError<TypeConfig> {
+    RPCError::Network(NetworkError::new(&error))
+}
+
+/// The next request that the peer needs. One without entries that another follows is left out: the answer to
+/// that one is as good.
+async fn next_needed<S>(input: &mut S) -> Option<AppendEntriesRequest<TypeConfig>>
+where
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
+{
+    let mut request = input.next().await?;
+    let deadline = Instant::now() + COMMIT_NOTICE_DELAY;
+    while request.entries.is_empty()
+        && let Ok(Some(later)) = timeout_at(deadline, input.next()).await
+    {
+        request = later;
+    }
+    Some(request)
+}
+
+/// Ends the task that feeds a stream when nobody listens to its answers any more.
+struct AbortOnDrop(tokio::task::JoinHandle<()>);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+fn answers<'s>(receiver: StreamReceiver, feeder: AbortOnDrop) -> AppendStream<'s> {
+    futures::stream::unfold(Some((receiver, feeder)), |state| async move {
+        let (mut receiver, feeder) = state?;
+        match receiver.recv().await {
+            Ok(Some(bytes)) => {
+                let result = append_result_from(bytes).map_err(malformed);
+                Some((result, Some((receiver, feeder))))
+            }
+            Ok(None) => None,
+            Err(error) => {
+                let error = io::Error::other(error);
+                Some((Err(RPCError::Unreachable(Unreachable::new(&error))), None))
+            }
+        }
+    })
+    .boxed()
+}
+
+impl RaftNetworkV2<TypeConfig> for PeerClient {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.admit(&request.vote).await?;
+        let message = append_request_bytes(&request);
+        let answer = self.call(message_kinds::APPEND, message, option).await?;
+        Ok(append_result_from(answer).map_err(malformed)?.into())
+    }
+
+    /// Sends without waiting for answers; the mux keeps both directions in order.
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<AppendStream<'s>, RPCError<TypeConfig>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(async move {
+            let mut input = input.fuse();
+            // The input applies the back-off: a caller that opens the stream before asking for the first
+            // request never waits, and spins for as long as the peer is down.
+            let Some(first) = next_needed(&mut input).await else {
+                return Ok(futures::stream::empty().boxed());
+            };
+            self.admit(&first.vote).await?;
+            if !std::mem::replace(&mut self.has_asked, true) {
+                self.shown = self.ask_for_end(&first, option).await;
+            }
+            if let Some(last) = self.known(&first) {
+                return Ok(futures::stream::iter([Ok(Ok(Some(last)))]).boxed());
+            }
+            let header = self.addressed(&[]);
+            let stream = self
+                .network
+                .open(
+                    self.target,
+                    Lane::Control,
+                    message_kinds::APPEND_STREAM,
+                    header,
+                )
+                .await
+                .map_err(rpc_error)?;
+            let (mut sender, receiver) = stream.split();
+            let feeder = tokio::spawn(async move {
+                let mut next = Some(first);
+                while let Some(request) = next {
+                    if sender.send(append_request_bytes(&request)).await.is_err() {
+                        return;
+                    }
+                    next = next_needed(&mut input).await;
+                }
+                // The receiving half reports why a stream ended early.
+                let _ = sender.finish().await;
+            });
+            Ok(answers(receiver, AbortOnDrop(feeder)))
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.ask_for_vote(message_kinds::VOTE, &request, option)
+            .await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.ask_for_vote(message_kinds::PRE_VOTE, &request, option)
+            .await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            answer = self.send_snapshot(vote, snapshot) => answer,
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.call(
+            message_kinds::TRANSFER_LEADER,
+            transfer_request_bytes(&request),
+            option,
+        )
+        .await?;
+        Ok(Ok(()))
+    }
+}

@@ -1,0 +1,342 @@
+//! The follower's side of Raft traffic: hands what peers send to the replica it is meant for.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use dashmap::DashMap;
+use futures::StreamExt as _;
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest};
+use roost_engine::GroupId;
+use roost_model::NodeId;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::Raft;
+use super::encoding::{
+    Malformed, append_request_from, append_result_bytes, get_snapshot_meta, get_vote, put_vote,
+    transfer_request_from, vote_request_from, vote_response_bytes,
+};
+use super::guard::HistoryGuard;
+use super::log_store::LogStore;
+use super::pacemaker::Pacemaker;
+use super::snapshot::SnapshotData;
+use super::throttle::Throttle;
+use super::types::{LogId, TypeConfig};
+use crate::blocking;
+use crate::metrics;
+use crate::net::message_kinds;
+use crate::net::refusal::{BEHIND, MALFORMED, NO_SUCH_GROUP, STOPPED, refused};
+use crate::net::rpc::{Refused, Stream, StreamReceiver};
+
+type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
+
+/// How long a snapshot waits until another one is installed; its sender tries again later.
+const TURN: Duration = Duration::from_secs(10);
+
+/// Shorter append requests follow the log's end, and count against no rate limit.
+const CATCH_UP_BYTES: usize = 64 << 10;
+
+/// The replicas that this node hosts, by group.
+#[derive(Clone, Default)]
+pub(crate) struct RaftServer {
+    groups: Arc<DashMap<GroupId, Replica>>,
+    /// Held while a snapshot comes in: one at a time, as each is there beside what it replaces until it is whole.
+    importing: Arc<Mutex<()>>,
+    /// The same for snapshots with a rate limit, behind which no repair must wait.
+    importing_slowly: Arc<Mutex<()>>,
+    throttle: Throttle,
+    /// The bytes that have come of the snapshots under way.
+    received: Arc<DashMap<GroupId, u64>>,
+}
+
+#[derive(Clone)]
+struct Replica {
+    raft: Raft,
+    log: LogStore,
+    promised: Option<LogId>,
+    guard: Arc<HistoryGuard>,
+    pacemaker: Pacemaker,
+}
+
+impl std::fmt::Debug for RaftServer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RaftServer")
+            .field("groups", &self.groups.len())
+            .finish()
+    }
+}
+
+// === impl RaftServer ===
+
+impl RaftServer {
+    pub(crate) fn insert(
+        &self,
+        group: GroupId,
+        raft: Raft,
+        log: LogStore,
+        promised: Option<LogId>,
+        guard: Arc<HistoryGuard>,
+    ) {
+        self.groups.insert(
+            group,
+            Replica {
+                raft,
+                log,
+                promised,
+                guard,
+                pacemaker: Pacemaker::default(),
+            },
+        );
+    }
+
+    pub(crate) fn guard(&self, group: GroupId) -> Option<Arc<HistoryGuard>> {
+        self.groups.get(&group).map(|replica| replica.guard.clone())
+    }
+
+    pub(crate) fn remove(&self, group: GroupId) {
+        self.groups.remove(&group);
+    }
+
+    /// Drives the heartbeats and election timeouts of all replicas.
+    pub(crate) async fn pace_replicas(self, heartbeat: Duration) {
+        loop {
+            tokio::time::sleep(heartbeat).await;
+            for replica in self.groups.iter() {
+                replica.pacemaker.beat(&replica.raft);
+            }
+        }
+    }
+
+    fn replica(&self, from: &mut Bytes) -> Result<Replica, Refused> {
+        let group = from
+            .try_get_u32_le()
+            .map_err(|error| malformed(error.into()))?;
+        let replica = self.groups.get(&GroupId(group));
+        let replica = replica.map(|replica| replica.clone());
+        replica.ok_or_else(|| refused(NO_SUCH_GROUP, "no replica of this group here"))
+    }
+
+    fn raft(&self, from: &mut Bytes) -> Result<Raft, Refused> {
+        self.replica(from).map(|replica| replica.raft)
+    }
+
+    /// Whether the last vote of this node's replica of a group is for `leader` in `term`.
+    ///
+    /// Goes by the log, which gets a vote before any candidate hears of it, and so needs no turn of the
+    /// replica's own task.
+    pub(crate) fn confirms(&self, group: GroupId, leader: NodeId, term: u64) -> bool {
+        let log = self.groups.get(&group).map(|replica| replica.log.clone());
+        let vote = log.and_then(|log| log.vote().ok().flatten());
+        vote.is_some_and(|vote| {
+            let id = vote.leader_id;
+            (id.term, id.voted_for) == (term, leader.get())
+        })
+    }
+
+    /// Answers one Raft call.
+    ///
+    /// `leader_lost` tells whether this node's link to a given node is broken: a voter that lost
+    /// its leader grants votes at once instead of waiting for the lease to run out.
+    pub(crate) async fn call(
+        &self,
+        kind: u8,
+        mut message: Bytes,
+        leader_lost: impl Fn(NodeId) -> bool,
+    ) -> Result<Bytes, Refused> {
+        let replica = self.replica(&mut message)?;
+        let raft = &replica.raft;
+        match kind {
+            message_kinds::VOTE => {
+                let mut request = vote_request_from(&mut message).map_err(malformed)?;
+                replica.check_promise(&request)?;
+                let leader = raft.current_leader().await.map(NodeId);
+                request.leadership_transfer |= leader.is_some_and(leader_lost);
+                vote(raft, request).await
+            }
+            message_kinds::PRE_VOTE => {
+                let request = vote_request_from(&mut message).map_err(malformed)?;
+                replica.check_promise(&request)?;
+                let response = raft.pre_vote(request).await.map_err(stopped)?;
+                Ok(vote_response_bytes(&response))
+            }
+            message_kinds::APPEND => {
+                let request = append_request_from(message).map_err(malformed)?;
+                append(raft, request).await
+            }
+            message_kinds::TRANSFER_LEADER => {
+                let request = transfer_request_from(&mut message).map_err(malformed)?;
+                raft.handle_transfer_leader(request)
+                    .await
+                    .map_err(stopped)?
+                    .map_err(|error| refused(STOPPED, error))?;
+                Ok(Bytes::new())
+            }
+            _ => Err(refused(MALFORMED, "unknown kind of call")),
+        }
+    }
+
+    /// Serves an append stream until either side ends it. `rate_of` is as for [`RaftServer::snapshot`].
+    pub(crate) async fn append_stream(
+        &self,
+        mut header: Bytes,
+        stream: Stream,
+        rate_of: impl Fn(GroupId) -> Option<u64> + Send + 'static,
+    ) {
+        let Ok(group) = header.clone().try_get_u32_le().map(GroupId) else {
+            return;
+        };
+        let Ok(Replica {
+            raft, pacemaker, ..
+        }) = self.replica(&mut header)
+        else {
+            return; // dropping the stream resets it: the leader backs off
+        };
+        let (mut sender, receiver) = stream.split();
+        let requests = requests(receiver, self.throttle.clone(), move || rate_of(group));
+        let mut results = std::pin::pin!(raft.stream_append(requests));
+        while let Some(Ok(result)) = results.next().await {
+            if result.is_ok() {
+                pacemaker.note_leader_contact();
+            }
+            if sender.send(append_result_bytes(&result)).await.is_err() {
+                return;
+            }
+        }
+        let _ = sender.finish().await;
+    }
+
+    /// The bytes that have come of a group's snapshot, while it comes in.
+    pub(crate) fn received(&self, group: GroupId) -> Option<u64> {
+        self.received.get(&group).map(|bytes| *bytes)
+    }
+
+    /// Receives and installs a snapshot; answers with this replica's vote. `rate_of` gives the bytes a second that a
+    /// group's snapshot may come at, if there is a limit.
+    pub(crate) async fn snapshot(
+        &self,
+        header: Bytes,
+        stream: Stream,
+        rate_of: impl Fn(GroupId) -> Option<u64>,
+    ) {
+        let Ok(group) = header.clone().try_get_u32_le().map(GroupId) else {
+            return;
+        };
+        let rate = rate_of(group);
+        let importing = rate.map_or(&self.importing, |_| &self.importing_slowly);
+        // The others' senders wait for credit meanwhile, and keep what they are to send from being tidied up.
+        let Ok(_turn) = tokio::time::timeout(TURN, importing.lock()).await else {
+            return tracing::debug!("a snapshot is to come later: others take long");
+        };
+        if let Err(error) = self.try_snapshot(group, header, stream, rate_of).await {
+            tracing::warn!(%error, "a snapshot was not installed");
+        }
+        self.received.remove(&group);
+    }
+
+    async fn try_snapshot(
+        &self,
+        group: GroupId,
+        mut header: Bytes,
+        stream: Stream,
+        rate_of: impl Fn(GroupId) -> Option<u64>,
+    ) -> Result<(), io::Error> {
+        let raft = self.raft(&mut header).map_err(io::Error::other)?;
+        let vote = get_vote(&mut header)?;
+        let meta = get_snapshot_meta(&mut header)?;
+        let mut import = raft
+            .with_state_machine(|machine| {
+                let import = machine.begin_import();
+                Box::pin(async move { import })
+            })
+            .await
+            .map_err(io::Error::other)??;
+        let (mut sender, mut receiver) = stream.split();
+        while let Some(chunk) = receiver.recv().await.map_err(io::Error::other)? {
+            let (bytes, since) = (chunk.len(), Instant::now());
+            *self.received.entry(group).or_default() += bytes as u64;
+            metrics::snapshot_bytes_received(bytes as u64);
+            import =
+                blocking::run_in_background(move || import.push(chunk).map(|()| import)).await??;
+            if let Some(rate) = rate_of(group) {
+                self.throttle.admit(bytes, rate, since).await;
+            }
+        }
+        let import = blocking::run(move || import.finish().map(|()| import)).await??;
+        let snapshot = Snapshot {
+            meta,
+            snapshot: SnapshotData::Received(import),
+        };
+        let answer = raft
+            .install_full_snapshot(vote, snapshot)
+            .await
+            .map_err(io::Error::other)?;
+        metrics::snapshot_installed();
+        let mut out = BytesMut::new();
+        put_vote(&mut out, &answer.vote);
+        sender.send(out.freeze()).await.map_err(io::Error::other)?;
+        sender.finish().await.map_err(io::Error::other)
+    }
+}
+
+// === impl Replica ===
+
+impl Replica {
+    /// A replica that was removed from this node and came back has an empty log, but what it once
+    /// acknowledged may have been committed with its help. For a candidate that lacks it, this voter
+    /// is not there.
+    fn check_promise(&self, request: &VoteRequest<TypeConfig>) -> Result<(), Refused> {
+        if request.last_log_id < self.promised {
+            let message = "this node has acknowledged entries that the candidate does not have";
+            return Err(refused(BEHIND, message));
+        }
+        Ok(())
+    }
+}
+
+/// The append requests of a stream; a malformed one ends it.
+fn requests(
+    receiver: StreamReceiver,
+    throttle: Throttle,
+    rate: impl Fn() -> Option<u64> + Send + 'static,
+) -> impl futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
+    futures::stream::unfold(
+        (receiver, throttle, rate),
+        |(mut receiver, throttle, rate)| async move {
+            let bytes = receiver.recv().await.ok()??;
+            if let Some(rate) = (bytes.len() >= CATCH_UP_BYTES).then(&rate).flatten() {
+                throttle.admit(bytes.len(), rate, Instant::now()).await;
+            }
+            match append_request_from(bytes) {
+                Ok(request) => Some((request, (receiver, throttle, rate))),
+                Err(error) => {
+                    tracing::error!(%error, "an append stream is cut");
+                    None
+                }
+            }
+        },
+    )
+}
+
+async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Refused> {
+    let response = raft.vote(request).await.map_err(stopped)?;
+    Ok(vote_response_bytes(&response))
+}
+
+async fn append(raft: &Raft, request: AppendEntriesRequest<TypeConfig>) -> Result<Bytes, Refused> {
+    use openraft::entry::RaftEntry as _;
+    let prev = request.prev_log_id;
+    let last = request.entries.last().map(|entry| entry.log_id()).or(prev);
+    let response = raft.append_entries(request).await.map_err(stopped)?;
+    let result: StreamAppendResult<TypeConfig> = response.into_stream_result(prev, last);
+    Ok(append_result_bytes(&result))
+}
+
+fn malformed(error: Malformed) -> Refused {
+    refused(MALFORMED, error)
+}
+
+fn stopped(error: impl std::error::Error) -> Refused {
+    refused(STOPPED, error)
+}

@@ -1,0 +1,224 @@
+//! The two databases of a node, and the row that tells whose they are.
+
+pub(crate) mod switch;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use bincode::{Decode, Encode};
+use roost_engine::{Batch, EngineError, LogDrive, LogOptions, LogStore, StateOptions, StateStore};
+use roost_model::{Incarnation, NodeId, codec};
+
+use crate::config::StorageConfig;
+use crate::ids::META_GROUP;
+use crate::meta;
+use crate::meta::start::Start;
+use crate::replica::node_jitter;
+use crate::storage_error::StorageError;
+
+const VERSION: u8 = 1;
+const NODE_ROW: &[u8] = b"node";
+/// What was found, in a folder whose history a majority contradicts.
+const DIVERGED_ROW: &[u8] = b"diverged";
+pub(crate) const LOG: &str = "log";
+pub(crate) const STATE: &str = "state";
+
+/// Everything on this node's disk. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Storage {
+    pub(crate) log: LogStore,
+    pub(crate) state: StateStore,
+    /// Where snapshots are put together before they are adopted.
+    pub(crate) staging: PathBuf,
+    /// This time that the data directory was opened.
+    pub(crate) start: Start,
+}
+
+#[derive(Debug, Encode, Decode)]
+struct NodeRow {
+    node: NodeId,
+    incarnation: Incarnation,
+}
+
+// === impl Storage ===
+
+impl Storage {
+    /// Opens or creates a data directory, and counts the start of the node.
+    ///
+    /// # Errors
+    /// [`StorageError`] when it cannot be used.
+    pub fn open(config: &StorageConfig, me: NodeId) -> Result<Storage, StorageError> {
+        // Replicas log the same: buffers of one size would be full, and go to the disks of a majority, together.
+        let largest = LogOptions::default().write_buffer_bytes;
+        let log = LogOptions {
+            write_buffer_bytes: largest - node_jitter::offset(me, largest as u64 / 3) as usize,
+            ..LogOptions::default()
+        };
+        let open = |path: &Path| Ok((LogStore::open(path, log)?, ()));
+        let options = StateOptions::default();
+        Storage::open_with(config, me, open, options).map(|(storage, ())| storage)
+    }
+
+    /// As [`Storage::open`], with a log that is written when the drive says so, for a process whose files
+    /// nobody needs once it has ended.
+    ///
+    /// # Errors
+    /// As [`Storage::open`].
+    pub fn open_driven(
+        config: &StorageConfig,
+        me: NodeId,
+    ) -> Result<(Storage, LogDrive), StorageError> {
+        let open = |path: &Path| LogStore::open_driven(path, LogOptions::default());
+        let options = StateOptions {
+            disposable: true,
+            ..StateOptions::default()
+        };
+        Storage::open_with(config, me, open, options)
+    }
+
+    /// The log database.
+    pub fn log(&self) -> &LogStore {
+        &self.log
+    }
+
+    /// The state database.
+    pub fn state(&self) -> &StateStore {
+        &self.state
+    }
+
+    /// Resolves when one of the databases is out of service: a write has failed, or a read has met damage.
+    pub(crate) async fn failed(&self) -> EngineError {
+        tokio::select! {
+            error = self.log.failed() => error,
+            error = self.state.failed() => error,
+        }
+    }
+
+    /// Copies the databases' files of this moment to another directory: what a process finds that
+    /// starts after this one was killed.
+    ///
+    /// # Errors
+    /// [`StorageError`] when the directory cannot be written or has databases.
+    pub fn copy_files(&self, dir: &Path) -> Result<(), StorageError> {
+        make_dir(dir)?;
+        self.log.copy_files(&dir.join(LOG))?;
+        Ok(self.state.copy_files(&dir.join(STATE))?)
+    }
+
+    fn open_with<T>(
+        config: &StorageConfig,
+        me: NodeId,
+        open_log: impl FnOnce(&Path) -> Result<(LogStore, T), EngineError>,
+        options: StateOptions,
+    ) -> Result<(Storage, T), StorageError> {
+        let dir = &config.dir;
+        make_dir(dir)?;
+        switch::before_start(dir).map_err(|error| io_error(dir, error))?;
+        let staging = dir.join("staging");
+        if staging.exists() {
+            std::fs::remove_dir_all(&staging).map_err(|error| io_error(&staging, error))?;
+        }
+        make_dir(&staging)?;
+        let (log, rest) = open_log(&dir.join(LOG))?;
+        let options = StateOptions {
+            cache_bytes: config.cache_bytes,
+            ..options
+        };
+        let state = StateStore::open(&dir.join(STATE), &roost_partition::tables(), options)?;
+        // Short entries are applied on the runtime's threads; with all of these waiting, peers take the node for dead.
+        state.wrap_stalled_writes(|write| crate::blocking::here(write));
+        check_release(&state, dir)?;
+        check_not_diverged(&state)?;
+        let incarnation = next_incarnation(&state, dir, me)?;
+        let start = Start::next(&state, incarnation)?;
+        let storage = Storage {
+            log,
+            state,
+            staging,
+            start,
+        };
+        Ok((storage, rest))
+    }
+}
+
+fn make_dir(dir: &Path) -> Result<(), StorageError> {
+    std::fs::create_dir_all(dir).map_err(|error| io_error(dir, error))
+}
+
+pub(crate) fn io_error(dir: &Path, error: io::Error) -> StorageError {
+    StorageError::Io {
+        dir: dir.to_owned(),
+        error,
+    }
+}
+
+/// Looks whether this release can read the cluster's state, before anything is written.
+pub(crate) fn check_release(state: &StateStore, dir: &Path) -> Result<(), StorageError> {
+    let row = state.get(roost_partition::META_TABLE, &META_GROUP.0.to_be_bytes())?;
+    let version = row.and_then(|row| codec::version(&row));
+    match version.is_some_and(|version| version > meta::VERSION) {
+        true => Err(StorageError::NewerRelease(dir.to_owned())),
+        false => Ok(()),
+    }
+}
+
+/// Lets every later start on this database fail. On disk when this returns.
+pub(crate) fn mark_diverged(state: &StateStore, finding: &str) -> Result<(), EngineError> {
+    let mut batch = Batch::default();
+    batch.put(
+        roost_partition::META_TABLE,
+        DIVERGED_ROW,
+        &codec::encode(VERSION, &finding),
+    );
+    state.write(batch)?;
+    state.flush()
+}
+
+/// For a database that founds a cluster of its own.
+pub(crate) fn clear_diverged(state: &StateStore) -> Result<(), EngineError> {
+    let mut batch = Batch::default();
+    batch.delete(roost_partition::META_TABLE, DIVERGED_ROW);
+    state.write(batch)
+}
+
+fn check_not_diverged(state: &StateStore) -> Result<(), StorageError> {
+    let row = state.get(roost_partition::META_TABLE, DIVERGED_ROW)?;
+    let Some((row, (node, _))) = row.zip(owner(state)?) else {
+        return Ok(());
+    };
+    let (_, finding) = codec::decode(VERSION, &row)?;
+    Err(StorageError::Diverged { node, finding })
+}
+
+/// The node that a state database belongs to, and its last start; none before the first one.
+pub(crate) fn owner(state: &StateStore) -> Result<Option<(NodeId, Incarnation)>, StorageError> {
+    let bytes = state.get(roost_partition::META_TABLE, NODE_ROW)?;
+    let row = bytes.map(|bytes| codec::decode::<NodeRow>(VERSION, &bytes));
+    Ok(row.transpose()?.map(|(_, row)| (row.node, row.incarnation)))
+}
+
+/// Counts this start; on disk before anybody hears of it.
+pub(crate) fn next_incarnation(
+    state: &StateStore,
+    dir: &Path,
+    me: NodeId,
+) -> Result<Incarnation, StorageError> {
+    let (found, Incarnation(last)) = owner(state)?.unwrap_or((me, Incarnation(0)));
+    if found != me {
+        let dir = dir.to_owned();
+        return Err(StorageError::OtherNode { dir, found, me });
+    }
+    let row = NodeRow {
+        node: me,
+        incarnation: Incarnation(last + 1),
+    };
+    let mut batch = Batch::default();
+    batch.put(
+        roost_partition::META_TABLE,
+        NODE_ROW,
+        &codec::encode(VERSION, &row),
+    );
+    state.write(batch)?;
+    state.flush()?;
+    Ok(row.incarnation)
+}

@@ -1,0 +1,161 @@
+//! `roost backup …`
+
+use std::io::IsTerminal as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, ensure};
+use clap::{Args, Subcommand};
+use indicatif::HumanBytes;
+use roost_model::{ByteSize, HubName};
+use roost_partition::BackupRow;
+
+use crate::backup::{self, Found, InputArgs, Output, Recipient};
+use crate::client::fetch_backup::{Options, fetch};
+use crate::client::service::{ServiceClient, TargetArgs};
+use crate::clock;
+use crate::files::{self, Access, Target};
+use crate::output::{Paint, say, tell};
+use crate::signals::Signals;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost backup hub.backup
+  roost backup /var/backups/roost/ --rate 32MiB    a new file there, named by hub and time
+  roost backup - --no-events | gzip > hub.backup.gz
+  roost backup key backup.key                      prints the public key for --encrypt-to
+  roost backup verify hub.backup --key backup.key
+
+A backup holds identities, twins, policies, settings, authorities, consumer groups, checkpoints,
+messages, dead letters, feedback, events and routes. All keys of the hub are in it. The nodes'
+certificates and configuration files are not. `roost restore` brings it back.
+
+A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
+
+/// Save everything that a running hub holds
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(super) struct BackupArgs {
+    #[command(subcommand)]
+    command: Option<BackupCommand>,
+
+    /// A file, which is replaced once the backup is whole; a folder; or `-` for standard output
+    #[arg(value_name = "TARGET", required = true)]
+    to: Option<PathBuf>,
+
+    /// Leave the events out
+    #[arg(long)]
+    no_events: bool,
+
+    /// Encrypt to this public key (age1…); may be given several times
+    #[arg(long, value_name = "KEY")]
+    encrypt_to: Vec<String>,
+
+    /// Read at most so much a second, such as 32MiB [default: no limit]
+    #[arg(long, value_name = "SIZE")]
+    rate: Option<ByteSize>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// Read a backup to its end, and tell whether it is whole and what it holds
+    Verify(InputArgs),
+    /// Make a secret key for encrypted backups, and print its public key
+    Key {
+        /// Where the secret key goes; keep it away from the hub and its backups
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+    },
+}
+
+impl BackupArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match &self.command {
+            Some(BackupCommand::Verify(input)) => verify(input),
+            Some(BackupCommand::Key { file }) => make_key(file),
+            None => self.back_up().await,
+        }
+    }
+
+    async fn back_up(self) -> anyhow::Result<()> {
+        let recipients = self.encrypt_to.iter().map(|key| Recipient::parse(key));
+        let recipients = recipients.collect::<Result<_, _>>()?;
+        ensure!(
+            self.rate.is_none_or(|rate| rate.bytes() >= 64 << 10),
+            "--rate is at least 64KiB; a number without a unit means bytes"
+        );
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let file = file_for(self.to.context("name a file or a folder")?, client.host())?;
+        let options = Options {
+            events: !self.no_events,
+            rate: self.rate,
+        };
+        let mut signals = Signals::listen()?.without_hang_up();
+        let output = Output::open(&file, recipients)?;
+        let fetched = tokio::select! {
+            fetched = fetch(&client, &output, options) => fetched,
+            () = signals.stop() => Err(anyhow!("interrupted; there is no backup")),
+        };
+        output.close().await?;
+        let (backup, bytes) = fetched?;
+        let told = format!(
+            "{} to {}\n{backup}",
+            HumanBytes(bytes),
+            files::shown(&file, "output")
+        );
+        match files::target(&file) {
+            // The backup may be on standard output.
+            Ok(Target::Stream) => eprint!("{} {told}", Paint::stderr().good("saved")),
+            _ => tell!("{} {told}", Paint::stdout().good("saved")),
+        }
+        Ok(())
+    }
+}
+
+/// In a folder, or behind a `/`, a file whose name sorts by time.
+fn file_for(target: PathBuf, hub: &HubName) -> anyhow::Result<PathBuf> {
+    if files::is_standard(&target) {
+        ensure!(
+            !std::io::stdout().is_terminal(),
+            "a backup is no text: send standard output to a file or a pipe"
+        );
+    } else if target.is_dir() || target.to_string_lossy().ends_with('/') {
+        files::create_folder(&target)?;
+        let now = clock::to_the_second(clock::after(Duration::ZERO));
+        return Ok(target.join(format!("{hub}-{now}.backup").replace(':', "")));
+    }
+    Ok(target)
+}
+
+fn verify(input: &InputArgs) -> anyhow::Result<()> {
+    let backup = input.read(|found| match found {
+        Found::Rows(id, rows) => rows
+            .iter()
+            .try_for_each(BackupRow::check)
+            .with_context(|| format!("partition {id}")),
+        Found::Hub(_) | Found::Discard(_) => Ok(()),
+    })?;
+    tell!(
+        "{} is {}\n{backup}",
+        files::shown(&input.file, "input"),
+        Paint::stdout().good("whole")
+    );
+    Ok(())
+}
+
+fn make_key(file: &Path) -> anyhow::Result<()> {
+    ensure!(
+        !file.is_file(),
+        "{} is there already, and backups may need the key in it",
+        file.display()
+    );
+    let (text, public) = backup::generate_key();
+    files::write(file, &text, Access::Owner)?;
+    if !files::is_standard(file) {
+        say!("{public}");
+    }
+    Ok(())
+}

@@ -1,0 +1,368 @@
+//! `roost cluster status`
+
+mod report;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use clap::Args;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::hub_query;
+use crate::client::cli::duration;
+use crate::client::service::{HubSummary, ServiceClient, ServiceError, TargetArgs};
+use crate::output::{pretty_json, say, tell};
+use report::{PartitionReport, Report};
+
+/// How often a command that waits looks again.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Entries that a replica may lack without a word about it: a busy partition gets that many in a moment.
+const FAR_BEHIND: u64 = 2000;
+
+/// Show the nodes, the hubs, and whether all is as it should be
+///
+/// Ends with status 1 when a node is down, a partition has no leader, a replica is missing, behind or differs, a
+/// disk is full, or a certificate of a node has expired.
+#[derive(Debug, Args)]
+pub(super) struct StatusArgs {
+    /// Print what the node answers as JSON
+    #[arg(long)]
+    json: bool,
+
+    /// Show each partition too: of all hubs, or of the one in --hub
+    #[arg(long)]
+    partitions: bool,
+
+    /// Ask only whether this node may be stopped now: every partition has a majority without it
+    #[arg(long, value_name = "NODE")]
+    may_stop: Option<u64>,
+
+    /// Wait until it is so, for 5 minutes or as long as given
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "5m", value_parser = duration)]
+    wait: Option<Duration>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// The part of the node's answer that is shown. A node of the first release tells less.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    name: String,
+    answered_by: u64,
+    meta_leader: Option<u64>,
+    nodes: Vec<Node>,
+    #[serde(default)]
+    hubs: Vec<HubSummary>,
+    /// The hub to which `partitions` belong.
+    #[serde(default)]
+    hub: String,
+    partitions: Vec<Partition>,
+    problems: Option<Vec<String>>,
+    #[serde(default)]
+    notes: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Node {
+    id: u64,
+    address: String,
+    /// How often it was started; zero when it never was.
+    incarnation: u64,
+    reachable: bool,
+    leads: usize,
+    replicas: usize,
+    /// Why the hub cannot do without it.
+    needed: Option<String>,
+    /// By how much its clock is ahead of the cluster's time.
+    clock_offset_seconds: Option<f64>,
+    /// The version of its program. A node of release 0.2 tells only the levels of the others.
+    release: Option<String>,
+    newest_level: Option<u8>,
+    free_bytes: Option<u64>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Partition {
+    id: u16,
+    leader: Option<u64>,
+    replicas: Vec<u64>,
+    /// Empty when the answering node holds no replica.
+    voters: Vec<u64>,
+    /// The same as the leader knows it.
+    #[serde(default)]
+    copies: Vec<u64>,
+    last_log_index: Option<u64>,
+    /// Where the answering node leads: up to which index each replica has the log.
+    #[serde(default)]
+    replicated: Option<BTreeMap<u64, Option<u64>>>,
+}
+
+// === impl Partition ===
+
+impl Partition {
+    /// The replica that lacks the most, and how many entries, as far as the answering node knows.
+    fn furthest_behind(&self) -> Option<(u64, u64)> {
+        let last = self.last_log_index?;
+        let known = self.replicated.as_ref()?.iter();
+        let lacks = known.map(|(node, at)| (*node, last.saturating_sub(at.unwrap_or(0))));
+        lacks.max_by_key(|(_, lacks)| *lacks)
+    }
+}
+
+// === impl Status ===
+
+impl Status {
+    /// The cluster's problems, a sentence each.
+    fn problems(&self) -> Vec<String> {
+        self.problems
+            .clone()
+            .unwrap_or_else(|| self.infer_problems())
+    }
+
+    /// Derives problems from the answer of a node of the first release, which lists none.
+    fn infer_problems(&self) -> Vec<String> {
+        let down = self.nodes.iter().filter(|node| !node.reachable);
+        let mut problems: Vec<String> = down
+            .map(|node| format!("node {} is down", node.id))
+            .collect();
+        if self.meta_leader.is_none() {
+            problems.push("the meta group has no leader: too many nodes are down".to_owned());
+        }
+        // Such a node knows only the leaders of partitions that it has a replica of.
+        let known = self.partitions.iter().filter(|p| !p.voters.is_empty());
+        let leaderless = known.filter(|p| p.leader.is_none()).count();
+        if leaderless > 0 {
+            problems.push(format!("{leaderless} partitions have no leader"));
+        }
+        for partition in &self.partitions {
+            if let Some((node, lacks)) = partition.furthest_behind()
+                && lacks > FAR_BEHIND
+            {
+                let id = partition.id;
+                problems.push(format!(
+                    "node {node} is {lacks} entries behind in partition {id}"
+                ));
+            }
+        }
+        problems
+    }
+
+    /// Why a node must not be stopped now.
+    fn reason_to_keep(&self, id: u64) -> Option<String> {
+        match self.nodes.iter().find(|node| node.id == id) {
+            None => Some(format!("there is no node {id}")),
+            Some(node) if !node.reachable => Some(format!("node {id} is down already")),
+            // A node of the first release does not say which nodes are needed, so any problem forbids a stop.
+            Some(_) if self.problems.is_none() => self.infer_problems().into_iter().next(),
+            Some(node) => node.needed.clone(),
+        }
+    }
+}
+
+// === impl StatusArgs ===
+
+impl StatusArgs {
+    pub(super) async fn execute(mut self) -> anyhow::Result<()> {
+        let hub = self.target.hub.take().map(String::from);
+        let hub = hub.as_deref();
+        let mut client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let (document, status) = match self.wait {
+            None => fetch_status(&client, hub).await?,
+            Some(limit) => self.wait(&mut client, hub, limit).await?,
+        };
+        let objection = self.objection(&status);
+        if self.json {
+            say!("{}", pretty_json(&document)?);
+        } else if let Some(id) = self.may_stop {
+            if objection.is_none() {
+                say!("node {id} may be stopped now");
+            }
+        } else {
+            tell!(
+                "{}",
+                Report {
+                    status: &status,
+                    partitions: self.partitions || hub.is_some()
+                }
+            );
+            if self.partitions && hub.is_none() {
+                for other in status.hubs.iter().filter(|other| other.name != status.hub) {
+                    let (_, status) = fetch_status(&client, Some(&other.name)).await?;
+                    tell!("{}", PartitionReport(&status));
+                }
+            }
+        }
+        match objection {
+            Some(objection) => bail!(objection),
+            None => Ok(()),
+        }
+    }
+
+    /// The reason to end with status 1, if there is one.
+    fn objection(&self, status: &Status) -> Option<String> {
+        if let Some(id) = self.may_stop {
+            return status.reason_to_keep(id);
+        }
+        let problems = status.problems().join("; ");
+        (!problems.is_empty()).then(|| format!("the cluster is not whole: {problems}"))
+    }
+
+    /// Asks until the answer is yes, or the time is over. A node that is being restarted does not answer meanwhile.
+    async fn wait(
+        &self,
+        client: &mut ServiceClient,
+        hub: Option<&str>,
+        limit: Duration,
+    ) -> anyhow::Result<(Value, Status)> {
+        let deadline = tokio::time::Instant::now() + limit;
+        loop {
+            let answer = fetch_status(client, hub).await;
+            let is_yes = matches!(&answer, Ok((_, status)) if self.objection(status).is_none());
+            let error = answer
+                .as_ref()
+                .err()
+                .and_then(anyhow::Error::downcast_ref::<ServiceError>);
+            let lacks_rights = error.is_some_and(ServiceError::lacks_rights);
+            if lacks_rights && self.target.connection_string.is_none() {
+                // A development cluster tells its cluster key only once a node runs.
+                *client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+            } else if lacks_rights {
+                return answer;
+            }
+            if is_yes || tokio::time::Instant::now() >= deadline {
+                return answer;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+async fn fetch_status(
+    client: &ServiceClient,
+    hub: Option<&str>,
+) -> anyhow::Result<(Value, Status)> {
+    let document: Value = client
+        .get(&["admin", "cluster"], &hub_query(hub))
+        .await?
+        .json()
+        .await?;
+    let status = serde_json::from_value(document.clone())
+        .context("the node's answer cannot be understood; try --json")?;
+    Ok((document, status))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_is_down_and_a_partition_without_leader_are_seen() {
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "metaLeader": 1,
+            "nodes": [
+                {"id": 1, "address": "a:7600", "incarnation": 2, "reachable": true, "leads": 1, "replicas": 2},
+                {"id": 2, "address": "b:7600", "incarnation": 1, "reachable": false, "leads": 0, "replicas": 2},
+                {"id": 3, "address": "c:7600", "incarnation": 0, "reachable": false, "leads": 0, "replicas": 0},
+            ],
+            "partitions": [
+                {"id": 0, "leader": 1, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 9000, "appliedIndex": 9000,
+                    "replicated": {"1": 9000, "2": 4000, "3": 8999}},
+                {"id": 1, "leader": null, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 1, "appliedIndex": 1},
+                {"id": 2, "leader": null, "replicas": [2, 3], "voters": [], "term": null, "lastLogIndex": null, "appliedIndex": null},
+            ],
+        });
+        let status = serde_json::from_value(document).unwrap();
+        let text = Report {
+            status: &status,
+            partitions: true,
+        }
+        .to_string();
+        assert!(
+            text.contains("  1     a:7600   up             1 + meta  2         2       0.1.0    -          -\n"),
+            "{text}"
+        );
+        assert!(text.contains("b:7600   down"), "{text}");
+        assert_eq!(status.reason_to_keep(1).as_deref(), Some("node 2 is down"));
+        assert!(text.contains("c:7600   never started"), "{text}");
+        assert!(text.contains("1 partitions have no leader"), "{text}");
+        assert!(
+            text.contains("node 2 is 5000 entries behind in partition 0"),
+            "{text}"
+        );
+        assert!(
+            text.contains("  1          -       1 2       1 2\n"),
+            "{text}"
+        );
+        assert!(
+            text.contains("  2          ?       2 3       ?\n"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn the_error_names_the_problems() {
+        #[derive(Parser)]
+        struct Line {
+            #[command(flatten)]
+            status: StatusArgs,
+        }
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "metaLeader": 1, "nodes": [], "partitions": [],
+            "problems": ["node 3 is down", "no leader: partition 0"],
+        });
+        let status = serde_json::from_value(document).unwrap();
+        let command = Line::parse_from(["status", "--json"]).status;
+        assert_eq!(
+            command.objection(&status).unwrap(),
+            "the cluster is not whole: node 3 is down; no leader: partition 0"
+        );
+    }
+
+    #[test]
+    fn the_node_says_itself_what_is_wrong_and_who_may_be_stopped() {
+        let node = |id, reachable, needed: Option<&str>, offset| {
+            json!({"id": id, "address": "a:7600", "incarnation": 1, "reachable": reachable, "leads": 0, "replicas": 0,
+                "needed": needed, "clockOffsetSeconds": offset})
+        };
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "metaLeader": 1, "partitions": [],
+            "nodes": [node(1, true, Some("it is"), 0.01), node(2, true, None, 172_800.2), node(3, false, None, 0.0)],
+            "problems": ["node 3 is down"], "notes": ["the clock of node 2 is 2days ahead"],
+        });
+        let status: Status = serde_json::from_value(document).unwrap();
+        assert_eq!(status.problems(), ["node 3 is down"]);
+        assert_eq!(status.reason_to_keep(1).as_deref(), Some("it is"));
+        assert_eq!(status.reason_to_keep(2), None);
+        assert_eq!(
+            status.reason_to_keep(3).as_deref(),
+            Some("node 3 is down already")
+        );
+        assert_eq!(
+            status.reason_to_keep(4).as_deref(),
+            Some("there is no node 4")
+        );
+        let text = Report {
+            status: &status,
+            partitions: false,
+        }
+        .to_string();
+        assert!(
+            text.contains("  ok\n") && text.contains("+172800 s\n"),
+            "{text}"
+        );
+        assert!(
+            text.ends_with("\nnode 3 is down\n\nthe clock of node 2 is 2days ahead\n"),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,94 @@
+//! `roost enrichment …`
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use crate::client::service::{RoutingDocument, ServiceClient, TargetArgs, text_of};
+use crate::output::{Paint, Table, say, tell};
+
+const LIST: &str = "/enrichments";
+const EXAMPLES: &str = "\
+Examples:
+  roost enrichment create site '$twin.tags.site' --endpoints archive,alarms
+  roost enrichment create hub '$iothubname' --endpoints archive
+  roost enrichment update site '$twin.tags.hall' --endpoints archive
+  roost enrichment list
+  roost enrichment delete site";
+
+/// Add properties to routed messages, from the sender's twin or as fixed text
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct EnrichmentArgs {
+    #[command(subcommand)]
+    command: EnrichmentCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum EnrichmentCommand {
+    /// List the enrichments
+    List(TargetArgs),
+    /// Create an enrichment
+    Create(Enrichment),
+    /// Replace an enrichment
+    Update(Enrichment),
+    /// Delete an enrichment
+    Delete {
+        /// Its key
+        key: String,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Enrichment {
+    /// The name of the property
+    key: String,
+    /// `$iothubname`, a path such as `$twin.tags.site`, or any text
+    value: String,
+    /// The endpoints whose messages get it, with commas between
+    #[arg(long, required = true, value_name = "NAMES", value_delimiter = ',')]
+    endpoints: Vec<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl EnrichmentArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let (done, key, target, new) = match &self.command {
+            EnrichmentCommand::List(target) => return list(target).await,
+            EnrichmentCommand::Create(new) => ("created", &new.key, &new.target, Some(new)),
+            EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target, Some(new)),
+            EnrichmentCommand::Delete { key, target } => ("deleted", key, target, None),
+        };
+        let change = |all: &mut RoutingDocument| {
+            if !matches!(self.command, EnrichmentCommand::Create(_)) {
+                let place = all.place(LIST, "key", key)?;
+                all.list(LIST)?.remove(place);
+            }
+            let new = new
+                .map(|new| json!({"key": key, "value": new.value, "endpointNames": new.endpoints}));
+            all.list(LIST).map(|list| list.extend(new))
+        };
+        ServiceClient::new(&target.resolve()?)?
+            .change_routing(change)
+            .await?;
+        say!("{} {key}", Paint::stdout().good(done));
+        Ok(())
+    }
+}
+
+async fn list(target: &TargetArgs) -> anyhow::Result<()> {
+    let mut document = ServiceClient::new(&target.resolve()?)?.routing().await?;
+    let mut table = Table::new(["key", "value", "endpoints"]);
+    for one in document.list(LIST)? {
+        let endpoints: Vec<String> = serde_json::from_value(one["endpointNames"].take())?;
+        table.row([
+            text_of(one, "key").to_owned(),
+            text_of(one, "value").to_owned(),
+            endpoints.join(", "),
+        ]);
+    }
+    tell!("{table}");
+    Ok(())
+}

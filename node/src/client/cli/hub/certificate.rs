@@ -1,0 +1,121 @@
+//! `roost hub certificate …`
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::client::service::{ServiceClient, TargetArgs};
+use crate::files;
+use crate::output::{Paint, one_line, pretty_json, say};
+
+const PATH: [&str; 3] = ["admin", "hub", "certificate"];
+
+/// Manage the hub's own server certificate
+///
+/// Clients that dial one of the hub's names (SNI) see it in place of the node's. Clients that dial an address always
+/// see the node's. While no certificate covers the hub's name, reach the hub with --via and a name that one covers.
+#[derive(Debug, Args)]
+pub(super) struct CertificateArgs {
+    #[command(subcommand)]
+    command: CertificateCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum CertificateCommand {
+    Show(ShowArgs),
+    Set(SetArgs),
+    /// Remove the certificate; clients see the node's again
+    Remove(TargetArgs),
+}
+
+/// Show the names that the certificate covers, and when it runs out
+#[derive(Debug, Args)]
+struct ShowArgs {
+    /// Print them as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Set or replace the certificate on all nodes; open connections stay
+#[derive(Debug, Args)]
+struct SetArgs {
+    /// The certificate, followed by those of intermediate authorities (PEM)
+    #[arg(value_name = "FILE")]
+    certificate: PathBuf,
+
+    /// Its private key (PEM); `-` is standard input
+    #[arg(long, value_name = "FILE")]
+    key: PathBuf,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct CertificateSummary {
+    names: Vec<String>,
+    not_after: String,
+}
+
+impl CertificateArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            CertificateCommand::Show(args) => args.execute().await,
+            CertificateCommand::Set(args) => args.execute().await,
+            CertificateCommand::Remove(target) => remove_certificate(&target).await,
+        }
+    }
+}
+
+impl ShowArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let summary: CertificateSummary = client.get(&PATH, &[]).await?.json().await?;
+        match self.json {
+            true => say!("{}", pretty_json(&summary)?),
+            false => summary.print(),
+        }
+        Ok(())
+    }
+}
+
+impl SetArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let (certificate, key) = (files::read(&self.certificate)?, files::read(&self.key)?);
+        let body = json!({ "certificate": certificate, "key": key });
+        let answer = client.send_json(Method::PUT, &PATH, &body).await?;
+        let summary: CertificateSummary = answer.json().await?;
+        say!(
+            "{} the certificate of {}",
+            Paint::stdout().good("set"),
+            client.host()
+        );
+        summary.print();
+        Ok(())
+    }
+}
+
+async fn remove_certificate(target: &TargetArgs) -> anyhow::Result<()> {
+    let client = ServiceClient::new(&target.resolve()?)?;
+    client.delete(&PATH).await?;
+    say!(
+        "{} has no certificate of its own now; clients see the node's",
+        client.host()
+    );
+    Ok(())
+}
+
+impl CertificateSummary {
+    fn print(&self) {
+        say!("names        {}", one_line(&self.names.join(", ")));
+        say!("valid until  {}", one_line(&self.not_after));
+    }
+}

@@ -1,0 +1,109 @@
+//! `roost hub create`
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use reqwest::Method;
+use roost_model::HubName;
+use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS, MAX_REPLICATION};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::client::service::{ServiceClient, Target, TargetArgs};
+use crate::output::{Paint, Table, pretty_json, say};
+
+/// Create a further hub and print its connection strings; needs the cluster key
+#[derive(Debug, Args)]
+pub(super) struct CreateArgs {
+    /// The host name in its connection strings
+    name: HubName,
+
+    /// A further name or address that clients may write; may be given several times
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    alias: Vec<HubName>,
+
+    /// Partitions of its event stream; they cannot be changed later
+    #[arg(long, default_value_t = DEFAULT_PARTITIONS, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_PARTITIONS)))]
+    partitions: u16,
+
+    /// Copies of each partition [default: as many as the first hub has]
+    #[arg(long, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_REPLICATION)))]
+    replication: Option<u8>,
+
+    /// The nodes on which it is to live, such as 4,5,6 [default: any]
+    #[arg(long, value_name = "IDS", value_delimiter = ',')]
+    nodes: Vec<u64>,
+
+    /// Print the new hub as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct CreatedHub {
+    name: HubName,
+    partitions: u16,
+    connection_strings: BTreeMap<String, String>,
+}
+
+impl CreateArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let target = self.target.resolve_cluster()?;
+        let client = ServiceClient::new(&target)?;
+        let mut body = json!({
+            "name": self.name,
+            "aliases": self.alias,
+            "partitions": self.partitions,
+            "replication": self.replication,
+        });
+        if !self.nodes.is_empty() {
+            body["nodes"] = json!(self.nodes);
+        }
+        let answer = client
+            .send_json(Method::POST, &["admin", "hubs"], &body)
+            .await?;
+        let created: CreatedHub = answer.json().await?;
+        match self.json {
+            true => say!("{}", pretty_json(&created)?),
+            false => created.print(&target),
+        }
+        Ok(())
+    }
+}
+
+impl CreatedHub {
+    fn print(self, target: &Target) {
+        let (paint, name) = (Paint::stdout(), &self.name);
+        let partitions = match self.partitions {
+            1 => "1 partition".to_owned(),
+            several => format!("{several} partitions"),
+        };
+        say!(
+            "{} hub {} with {partitions}\n",
+            paint.good("created"),
+            paint.strong(name)
+        );
+        let mut strings = Vec::from_iter(self.connection_strings);
+        strings.sort_by_key(|(policy, _)| policy != "iothubowner");
+        let mut table = Table::new(["policy", "connection string"]).indented(2);
+        for (policy, string) in strings {
+            table.row([policy, string]);
+        }
+        say!("{table}");
+        match target.hosts.first().filter(|_| target.is_development) {
+            Some(node) => say!(
+                "Commands reach it with --hub: roost device create thermostat-1 --hub {name}\n\
+                 Devices reach it with ;GatewayHostName={node} behind their connection strings."
+            ),
+            None => say!(
+                "Keep the owner's connection string: the cluster key does not open the hub.\n\
+                 Let {name} resolve to the nodes. If their certificate does not cover that name,\n\
+                 `roost hub certificate set --via NODE` gives the hub one of its own."
+            ),
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! The registry to and from files.
+//!
+//! ```text
+//!  file, pipe ─► Source (a thread) ─► Feed ─► request: one document a line ─► hub
+//!                                      ▲ keeps what is not done               │
+//!                                      └────────── answer: progress, errors ◄─┘──► Journal, Causes
+//! ```
+
+mod causes;
+mod export;
+mod feed;
+mod import;
+mod journal;
+mod report;
+mod source;
+
+pub(crate) use export::export;
+pub(crate) use import::{Import, Imported};
