@@ -25,7 +25,7 @@ use crate::net::rpc::{Lane, Stream};
 
 const VERSION: u8 = 1;
 /// For a replica to learn that it is up to date.
-const PATIENCE: Duration = Duration::from_secs(3);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const PAGE_BYTES: usize = 512 << 10;
 /// Pieces that are read ahead of the socket.
 const READ_AHEAD: usize = 2;
@@ -110,7 +110,10 @@ impl Hub {
 
     async fn backup_here(&self, part: &BackupPart) -> Option<mpsc::Receiver<Bytes>> {
         let reader = async |id: PartitionId| {
-            let replica = self.caught_up_replicas(&[id], PATIENCE).await?.pop()?;
+            let replica = self
+                .caught_up_replicas(&[id], CATCH_UP_TIMEOUT)
+                .await?
+                .pop()?;
             Some(replica.reader().clone())
         };
         let source = match part {
@@ -154,7 +157,7 @@ impl Hub {
     /// None unless this node leads the meta group.
     async fn hub_record(&self) -> Option<HubRecord> {
         let shared = self.shared();
-        timeout(PATIENCE, shared.meta_group()?.read_barrier())
+        timeout(CATCH_UP_TIMEOUT, shared.meta_group()?.read_barrier())
             .await
             .ok()?
             .ok()?;

@@ -21,13 +21,13 @@ pub(crate) enum AddressState {
     Able,
     /// It cannot hold the address, for this reason.
     Unable(String),
-    /// It is the holder, and waits for its right or for the former holder to let go.
+    /// It is the holder, and waits for its lease or for the former holder to let go.
     Taking,
     /// It has the address.
     Held,
-    /// It is the holder, and leaves the address to the stranger with this hardware address.
+    /// It is the holder, and leaves the address to the conflicting host with this hardware address.
     Occupied(String),
-    /// It has the address, and a stranger with this hardware address has come to answer for it, too.
+    /// It has the address, and a conflicting host with this hardware address has come to answer for it, too.
     Contested(String),
 }
 
@@ -35,19 +35,19 @@ pub(crate) enum AddressState {
 #[derive(Debug, Default)]
 pub(crate) struct LocalAddresses {
     /// Set once the node's listeners are up.
-    pub(crate) keeper: OnceLock<Arc<dyn AddressKeeper>>,
+    pub(crate) daemon: OnceLock<Arc<dyn AddressKeeper>>,
     pub(crate) is_stopping: AtomicBool,
-    pub(crate) tenures: Mutex<BTreeMap<IpAddr, Arc<Tenure>>>,
+    pub(crate) leases: Mutex<BTreeMap<IpAddr, Arc<Lease>>>,
     /// The connections to each address, as its holder listed them last.
     pub(crate) connections: Mutex<BTreeMap<IpAddr, Vec<ClientConnection>>>,
 }
 
 /// One epoch of one address at its holder.
 #[derive(Debug)]
-pub(crate) struct Tenure {
+pub(crate) struct Lease {
     pub(crate) epoch: u64,
-    /// The uptime at which the right ends that the voters gave last.
-    pub(crate) right: watch::Sender<Duration>,
+    /// The uptime at which the lease ends that the voters gave last.
+    pub(crate) expiry: watch::Sender<Duration>,
     pub(crate) state: Mutex<AddressState>,
     pub(crate) stop: CancellationToken,
     /// Once it has ended: whether the address had to be taken off the interface for that.
@@ -61,7 +61,7 @@ impl AddressState {
         matches!(self, AddressState::Held | AddressState::Contested(_))
     }
 
-    pub(crate) fn has_stranger(&self) -> bool {
+    pub(crate) fn has_conflict(&self) -> bool {
         matches!(self, AddressState::Occupied(_) | AddressState::Contested(_))
     }
 }
@@ -72,9 +72,11 @@ impl fmt::Display for AddressState {
             AddressState::Able | AddressState::Taking => f.write_str("being taken"),
             AddressState::Unable(reason) => f.write_str(reason),
             AddressState::Held => f.write_str("held"),
-            AddressState::Occupied(stranger) => write!(f, "not taken: {stranger} answers for it"),
-            AddressState::Contested(stranger) => {
-                write!(f, "held, but {stranger} answers for it, too")
+            AddressState::Occupied(conflicting_host) => {
+                write!(f, "not taken: {conflicting_host} answers for it")
+            }
+            AddressState::Contested(conflicting_host) => {
+                write!(f, "held, but {conflicting_host} answers for it, too")
             }
         }
     }
@@ -83,26 +85,24 @@ impl fmt::Display for AddressState {
 // === impl LocalAddresses ===
 
 impl LocalAddresses {
-    pub(crate) fn tenure(&self, ip: IpAddr) -> Option<Arc<Tenure>> {
-        self.tenures.lock().get(&ip).cloned()
+    pub(crate) fn lease(&self, ip: IpAddr) -> Option<Arc<Lease>> {
+        self.leases.lock().get(&ip).cloned()
     }
 
     /// None unless this node is the holder.
     pub(crate) fn state(&self, ip: IpAddr) -> Option<AddressState> {
-        let tenure = self
-            .tenure(ip)
-            .filter(|tenure| !tenure.stop.is_cancelled())?;
-        Some(tenure.state.lock().clone())
+        let lease = self.lease(ip).filter(|lease| !lease.stop.is_cancelled())?;
+        Some(lease.state.lock().clone())
     }
 }
 
-// === impl Tenure ===
+// === impl Lease ===
 
-impl Tenure {
-    pub(crate) fn new(epoch: u64) -> Tenure {
-        Tenure {
+impl Lease {
+    pub(crate) fn new(epoch: u64) -> Lease {
+        Lease {
             epoch,
-            right: watch::Sender::new(Duration::ZERO),
+            expiry: watch::Sender::new(Duration::ZERO),
             state: Mutex::new(AddressState::Taking),
             stop: CancellationToken::new(),
             released: watch::Sender::new(None),

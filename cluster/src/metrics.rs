@@ -196,7 +196,7 @@ pub(crate) fn addresses(hub: &HubName, states: Vec<Option<AddressState>>) {
     };
     gauge!("roost_addresses", &hub).set(states.len() as f64);
     gauge!("roost_addresses_held", &hub).set(count(AddressState::is_held));
-    gauge!("roost_addresses_in_conflict", &hub).set(count(AddressState::has_stranger));
+    gauge!("roost_addresses_in_conflict", &hub).set(count(AddressState::has_conflict));
 }
 
 pub(crate) fn moving(hub: &HubName, is_moving: bool) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Work after which a task lets the other tasks of its thread run.
-const SLICE: Duration = Duration::from_millis(2);
+const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The time that a task has worked since it last yielded.
 ///
@@ -17,7 +17,7 @@ impl TimeSlice {
     /// Adds the time of a step, and yields to the runtime when the slice is used up.
     pub async fn spend(&mut self, step: Duration) {
         self.spent += step;
-        if self.spent >= SLICE {
+        if self.spent >= TIME_SLICE {
             self.spent = Duration::ZERO;
             tokio::task::yield_now().await;
         }
@@ -34,7 +34,7 @@ mod tests {
     async fn a_task_yields_once_for_each_slice_of_work() {
         let mut slice = TimeSlice::default();
         for yields in [false, true, false, true] {
-            assert_eq!(slice.spend(SLICE / 2).now_or_never().is_none(), yields);
+            assert_eq!(slice.spend(TIME_SLICE / 2).now_or_never().is_none(), yields);
         }
     }
 }

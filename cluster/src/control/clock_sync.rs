@@ -1,10 +1,10 @@
 //! Asks the other nodes for their clocks, and lets the time follow them.
 
 mod agreement;
-mod complaints;
 mod dates;
 mod peer;
 mod reading;
+mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use roost_model::{Incarnation, Level, NodeId};
 
-use self::complaints::Complaints;
-pub(crate) use self::complaints::amount;
 use self::dates::Dates;
 use self::peer::PeerClock;
 use self::reading::Reading;
+use self::warnings::ClockSkewWarnings;
+pub(crate) use self::warnings::amount;
 use crate::clock::Clock as _;
 use crate::metrics;
 use crate::net::message_kinds;
 use crate::shared::Shared;
 use crate::time::{ClusterClock, TimeSource, millis};
 
-const EVERY: Duration = Duration::from_secs(1);
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// Until the time is known a node waits for it.
-const SOON: Duration = Duration::from_millis(50);
-const DEADLINE: Duration = Duration::from_secs(1);
+const INITIAL_SYNC_INTERVAL: Duration = Duration::from_millis(50);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Milliseconds by which the time moves without a word.
 const STEP: u64 = 1_000;
 /// Once the time has moved by so many milliseconds within the settling time, nothing is dropped for its age.
@@ -40,7 +40,7 @@ struct Round {
     peers: BTreeMap<NodeId, PeerClock>,
     /// From where, and since when, the way is counted that the time has moved.
     anchor: (i64, Duration),
-    complaints: Complaints,
+    warnings: ClockSkewWarnings,
     dates: Dates,
 }
 
@@ -63,19 +63,24 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut round = Round {
         peers: BTreeMap::new(),
         anchor: (0, Duration::ZERO),
-        complaints: Complaints::default(),
+        warnings: ClockSkewWarnings::default(),
         dates: Dates::default(),
     };
     loop {
         round.decide(&shared);
         round.ask(&shared).await;
         let offsets = round.offsets(&shared);
-        round.complaints.look(&offsets, clock.uptime());
+        round.warnings.observe(&offsets, clock.uptime());
         metrics::clock_offsets(shared.meta_state().nodes.keys(), &offsets);
         *clock.offsets.lock() = offsets;
         round.dates.check(&shared);
         let known = clock.view().source != TimeSource::None;
-        tokio::time::sleep(if known { EVERY } else { SOON }).await;
+        tokio::time::sleep(if known {
+            SYNC_INTERVAL
+        } else {
+            INITIAL_SYNC_INTERVAL
+        })
+        .await;
     }
 }
 
@@ -222,7 +227,7 @@ async fn ask(
     let asked = shared.clock.uptime();
     let call = shared
         .network
-        .call(node, message_kinds::CLOCK, Bytes::new(), DEADLINE);
+        .call(node, message_kinds::CLOCK, Bytes::new(), QUERY_TIMEOUT);
     let reading = Reading::decode(call.await.ok()?).ok()?;
     Some((node, incarnation, reading, asked, shared.clock.uptime()))
 }

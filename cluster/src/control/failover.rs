@@ -31,7 +31,7 @@ const ASK_ROUNDS: usize = 15;
 const ASK_EVERY: Duration = Duration::from_millis(20);
 const ASK_DEADLINE: Duration = Duration::from_millis(200);
 /// The next in line campaigns this much later, in case the one before it failed.
-const STAGGER: Duration = Duration::from_millis(150);
+const CAMPAIGN_STAGGER: Duration = Duration::from_millis(150);
 /// How often a node campaigns or makes way before it leaves the rest to Raft's own timeouts.
 const ROUNDS: usize = 6;
 
@@ -236,7 +236,7 @@ async fn campaign(
         .iter()
         .position(|node| *node == shared.me)
         .unwrap_or(line.len());
-    tokio::time::sleep(STAGGER * turn as u32).await;
+    tokio::time::sleep(CAMPAIGN_STAGGER * turn as u32).await;
     let mut made_way = 0;
     for _ in 0..ROUNDS {
         // Somebody else may lead by now.
@@ -252,7 +252,7 @@ async fn campaign(
         } else if let Err(error) = group.raft.trigger().elect(false).await {
             return tracing::warn!(group = group.id.0, %error, "cannot campaign");
         }
-        tokio::time::sleep(STAGGER * line.len().max(1) as u32).await;
+        tokio::time::sleep(CAMPAIGN_STAGGER * line.len().max(1) as u32).await;
     }
 }
 

@@ -42,7 +42,7 @@ use crate::replica::raft::types::TypeConfig;
 use crate::shared::Shared;
 
 /// How often to look whether a replica that should go may go.
-const RECHECK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const ASK_DEADLINE: Duration = Duration::from_millis(500);
 /// A group's second initial member initializes it this much after the first one should have.
 const INITIALIZE_STAGGER: Duration = Duration::from_secs(2);
@@ -53,7 +53,7 @@ const PEERS_OPEN: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
-    let mut tick = tokio::time::interval(RECHECK);
+    let mut tick = tokio::time::interval(POLL_INTERVAL);
     let eraser = Eraser::start(&shared);
     let mut stored = eraser::stored_hubs(&shared).await;
     loop {

@@ -26,7 +26,7 @@ use crate::shared::{Cluster, Shared};
 pub const CLUSTER_KEY_NAME: &str = "clusteroperator";
 /// How long the partitions of a new hub may take to elect their first leaders.
 pub(crate) const FIRST_ELECTIONS: Duration = Duration::from_secs(10);
-const RECHECK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why the hubs are as before, or it is not known whether they are.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -219,7 +219,7 @@ impl Shared {
             }) {
                 return;
             }
-            sleep(RECHECK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::shared::Shared;
 
 /// How long after its return a replica may still need the log that it missed. Only its leader knows how far
 /// it is, and another replica may lead next.
-const RETURN: Duration = Duration::from_secs(120);
+const CATCH_UP_PERIOD: Duration = Duration::from_secs(120);
 /// Free bytes below which the log says so.
 const SCARCE: u64 = 1 << 30;
 /// Entries of a group that are kept even when logs have too many bytes: replicas that lack no more count as up to
@@ -204,7 +204,7 @@ fn others(shared: &Shared, group: &Group) -> impl Iterator<Item = NodeId> {
 fn was_any_away(shared: &Shared, group: &Group) -> bool {
     others(shared, group).any(|node| {
         let up = shared.network.up_since(node);
-        up.is_none_or(|since| since.elapsed() < RETURN)
+        up.is_none_or(|since| since.elapsed() < CATCH_UP_PERIOD)
     })
 }
 

@@ -17,20 +17,20 @@ use crate::replica::group::{Group, Role};
 use crate::replica::raft::encoding::Malformed;
 use crate::shared::Shared;
 
-const TICK: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A replica may lag this many entries and still be handed leadership.
 pub(crate) const CLOSE_BEHIND: u64 = 64;
 /// The meta group votes with at most this many nodes; the others learn.
 const META_VOTERS: usize = 5;
 /// How long a change of members may take until it is tried again.
-const FIT: Duration = Duration::from_secs(5);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for others to lead.
 const HAND_OVER: Duration = Duration::from_secs(3);
 /// How long it waits for them to know that it is leaving.
 const LEAVING_DEADLINE: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut tick = tokio::time::interval(TICK);
+    let mut tick = tokio::time::interval(CHECK_INTERVAL);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
@@ -123,7 +123,10 @@ fn meta_voters(group: &Group, nodes: &[NodeId]) -> Vec<NodeId> {
 /// Does what there is to do, as far as the group gets it done in time: one that has no majority at the
 /// moment holds up no other group.
 async fn fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
-    let fitted = timeout(FIT, try_fit_members(shared, group, voters, members));
+    let fitted = timeout(
+        MEMBERSHIP_CHANGE_TIMEOUT,
+        try_fit_members(shared, group, voters, members),
+    );
     if fitted.await.is_err() {
         tracing::warn!(group = group.id.0, "voters cannot be changed at the moment");
     }

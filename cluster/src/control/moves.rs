@@ -34,7 +34,7 @@ pub const DEFAULT_MOVE_RATE: u64 = 50_000_000;
 const HEADROOM: f64 = 1.1;
 /// For elections that are under way when a move is asked for.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
-const TICK: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 // === impl Cluster ===
 
@@ -152,7 +152,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if shared.meta_group().is_some_and(leads) {
             advance(&shared).await;
         }
-        tokio::time::sleep(TICK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 

@@ -18,12 +18,12 @@ use crate::replica::raft::types::{Proposal, Reply};
 use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
-const DEADLINE: Duration = Duration::from_secs(10);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long one node may take to answer.
-const ASK: Duration = Duration::from_secs(3);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node may take to apply a committed change.
 pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_secs(3);
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The meta group did not answer in time, or it is not known whether it did what was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -82,7 +82,7 @@ impl Shared {
                 payload.len(),
             )));
         }
-        let deadline = Instant::now() + DEADLINE;
+        let deadline = Instant::now() + PROPOSAL_TIMEOUT;
         // Why an earlier attempt may have been written.
         let mut doubt = None;
         loop {
@@ -109,7 +109,7 @@ impl Shared {
             if Instant::now() >= deadline {
                 return Err(MetaUnavailable(reason));
             }
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -127,7 +127,12 @@ impl Shared {
                     .map_err(CallError::from)
             } else {
                 self.network
-                    .call(node, message_kinds::META_PROPOSE, payload.clone(), ASK)
+                    .call(
+                        node,
+                        message_kinds::META_PROPOSE,
+                        payload.clone(),
+                        CALL_TIMEOUT,
+                    )
                     .await
             };
             match answer {

@@ -34,10 +34,10 @@ use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
 /// For elections that are under way, and voters that are just being changed.
-const PATIENCE: Duration = Duration::from_secs(10);
-const RETRY: Duration = Duration::from_millis(100);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A leader that has lost its majority does not confirm that it leads.
-const CONFIRMATION: Duration = Duration::from_secs(1);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 const ASK_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Why a node stays.
@@ -99,7 +99,7 @@ impl Cluster {
     pub async fn remove_node(&self, node: NodeId) -> Result<(), RemovalError> {
         let shared = self.shared();
         shared.record_usage().await;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
             let error = match shared.try_remove(node).await {
                 Ok(()) => return Ok(()),
@@ -115,7 +115,7 @@ impl Cluster {
             if !may_pass || Instant::now() >= deadline {
                 return Err(error);
             }
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -163,7 +163,7 @@ impl Shared {
     /// The groups that this node leads, confirmed by a majority of each.
     async fn led(&self) -> Vec<Led> {
         let asked = self.groups().into_iter().map(|group| async move {
-            let confirmed = timeout(CONFIRMATION, group.read_barrier()).await;
+            let confirmed = timeout(CONFIRMATION_TIMEOUT, group.read_barrier()).await;
             matches!(confirmed, Ok(Ok(()))).then(|| self.describe(&group))
         });
         join_all(asked).await.into_iter().flatten().collect()

@@ -13,7 +13,7 @@ use crate::shared::{Cluster, Shared};
 const VERSION: u8 = 1;
 /// Nodes whose release does not know this level are not asked.
 const SINCE: Level = Level::HUBS;
-const DEADLINE: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Cluster ===
 
@@ -41,7 +41,7 @@ async fn ask_peer(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestam
     if node == shared.me || network.newest_level(node)? < SINCE {
         return None;
     }
-    let call = network.call(node, SERVER_CERTIFICATES, Bytes::new(), DEADLINE);
+    let call = network.call(node, SERVER_CERTIFICATES, Bytes::new(), QUERY_TIMEOUT);
     let (_, certificates) = codec::decode(VERSION, &call.await.ok()?).ok()?;
     Some(certificates)
 }

@@ -21,7 +21,7 @@ use crate::replica::partition::PartitionHandle;
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
-const DEADLINE: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A disk counts as full when less than this share of it is free.
 const LEAST_FREE: f64 = 0.15;
 /// So many bytes of a replica weigh as much as an idle, empty one...
@@ -74,7 +74,7 @@ impl Shared {
             let question = codec::encode(VERSION, &unit).into();
             let answer = self
                 .network
-                .call(*node, message_kinds::USAGE, question, DEADLINE);
+                .call(*node, message_kinds::USAGE, question, QUERY_TIMEOUT);
             Some((*node, codec::decode(VERSION, &answer.await.ok()?).ok()?.1))
         };
         let answers = join_all(meta.nodes.keys().map(ask)).await;

@@ -29,9 +29,9 @@ const VERSION: u8 = 1;
 /// is written, and by more and more for those that run away.
 const AHEAD: [u64; 6] = [0, 16, 0, 256, 0, 4096];
 /// How long a replica waits for the named entry.
-const PATIENCE: Duration = Duration::from_secs(3);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// For a replica to read all its rows.
-const READING: Duration = Duration::from_secs(20 * 60);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 const ASK_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Checksums of all replicas of a partition, of all rows as the same entry of the log left them.
@@ -127,7 +127,7 @@ impl Hub {
     async fn ask_holder(&self, node: NodeId, question: Question) -> Option<ReplicaChecksum> {
         let deadline = match question.at {
             None => ASK_DEADLINE,
-            Some(_) => READING,
+            Some(_) => SCAN_TIMEOUT,
         };
         let bytes = codec::encode(VERSION, &question).into();
         let (kind, bytes) = self.envelope(message_kinds::CHECKSUM, bytes);
@@ -149,7 +149,7 @@ impl Hub {
                 checksum: None,
             });
         };
-        let read = blocking::run(move || reader.fingerprint_at(at, PATIENCE)).await;
+        let read = blocking::run(move || reader.fingerprint_at(at, CATCH_UP_TIMEOUT)).await;
         let read = read.map_err(|error| refused(NOT_READY, error))?;
         let checksum = read.map_err(|error| refused(NOT_READY, error))?;
         Ok(ReplicaChecksum { applied, checksum })

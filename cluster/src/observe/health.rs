@@ -25,9 +25,9 @@ use crate::shared::{Cluster, Shared};
 use crate::time::TimeSource;
 
 /// How often the led partitions are counted while no link changes.
-const EVERY: Duration = Duration::from_millis(500);
+const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 /// An election takes less. All nodes are without a leader then, and a load balancer must not turn away from all.
-const ELECTION: Duration = Duration::from_millis(1500);
+const ELECTION_GRACE: Duration = Duration::from_millis(1500);
 
 /// Peers call once a second, and dial again as often.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -159,7 +159,7 @@ impl Shared {
             return true;
         }
         let since = last_led.get(&group.id).map(Instant::elapsed);
-        self.reaches_majority(group) && since.is_some_and(|since| since < ELECTION)
+        self.reaches_majority(group) && since.is_some_and(|since| since < ELECTION_GRACE)
     }
 
     /// Whether a hub was created a moment ago. Its first elections must not take all nodes out of service for the
@@ -208,7 +208,7 @@ impl Shared {
 /// Counts what alerts are made of: the partitions that this node leads with a majority behind it, copies that are not
 /// as they should be, nodes that are away.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut tick = tokio::time::interval(EVERY);
+    let mut tick = tokio::time::interval(COUNT_INTERVAL);
     let mut meta = shared.meta_state();
     let mut links = shared.network.links();
     let mut warned: Option<Instant> = None;

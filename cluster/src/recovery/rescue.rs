@@ -22,7 +22,7 @@ use crate::replica::storage::switch;
 use crate::storage_error::StorageError;
 
 /// For a node to prove that it lives.
-const DIAL: Duration = Duration::from_secs(3);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The replicas that the survivors hold. Its methods block on the disk.
 #[derive(Debug)]
@@ -164,7 +164,7 @@ impl Rescue {
     /// Another node of the cluster that runs, as it proves by its certificate, and where.
     pub async fn find_living(&self, transport: &dyn Transport) -> Option<(NodeId, String)> {
         let dials = self.other_nodes().into_iter().map(async |(node, address)| {
-            timeout(DIAL, transport.dial(node, &address))
+            timeout(DIAL_TIMEOUT, transport.dial(node, &address))
                 .await
                 .ok()?
                 .ok()?;

@@ -33,7 +33,7 @@ use crate::replica::raft::encoding::Malformed;
 use crate::replica::raft::server::RaftServer;
 
 /// How long a peer has to answer.
-const DEADLINE: Duration = Duration::from_millis(1500);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(1500);
 const CLAIM_BYTES: usize = 12;
 
 /// To lead a group in a term.
@@ -145,9 +145,12 @@ impl Peer {
         let claims = gathering.map(|gathering| gathering.claims);
         let claims = claims.unwrap_or_default();
         let question = question(&claims);
-        let answer = self
-            .network
-            .call(self.id, message_kinds::CONFIRM, question, DEADLINE);
+        let answer = self.network.call(
+            self.id,
+            message_kinds::CONFIRM,
+            question,
+            CONFIRMATION_TIMEOUT,
+        );
         let answer = answer.await.unwrap_or_default();
         let answered = claims.into_iter().zip(answer);
         answered

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// An election takes less as a rule. Readers of a replica stay with it for so long.
 const OUT_OF_TOUCH: Duration = Duration::from_secs(2);
 /// A replica lags when it takes longer than this to apply a committed entry.
-const LAG: Duration = Duration::from_secs(1);
+const MAX_APPLY_LAG: Duration = Duration::from_secs(1);
 
 /// A replica's contact with its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +72,9 @@ impl Doubts {
         };
         let since = |begin: Instant| now.saturating_duration_since(begin);
         let is_silent = self.silent.is_some_and(|begin| since(begin) > OUT_OF_TOUCH);
-        let lags = self.behind.is_some_and(|(begin, _)| since(begin) > LAG);
+        let lags = self
+            .behind
+            .is_some_and(|(begin, _)| since(begin) > MAX_APPLY_LAG);
         !is_silent && !lags
     }
 }

@@ -36,7 +36,7 @@ const QUEUE: usize = 4096;
 /// Entries proposed and not yet applied, per partition.
 const IN_FLIGHT: usize = 4;
 /// After an entry that took longer from its proposal until it was applied, the next ones go one by one.
-const SLOW: Duration = Duration::from_millis(30);
+const SLOW_COMMIT_THRESHOLD: Duration = Duration::from_millis(30);
 /// An entry takes in no more once it has this many bytes.
 const ENTRY_BYTES: usize = 512 << 10;
 /// The longest proposal to any group. An append request holds up to 4 MiB of entries and one more, and must fit a frame
@@ -225,7 +225,7 @@ async fn run(
         tokio::select! {
             biased;
             Some(took) = in_flight.next(), if !in_flight.is_empty() => {
-                limit = if took > SLOW { 1 } else { IN_FLIGHT };
+                limit = if took > SLOW_COMMIT_THRESHOLD { 1 } else { IN_FLIGHT };
             }
             count = queue.recv_many(&mut items, QUEUE), if in_flight.len() < limit => {
                 if count == 0 {

@@ -18,12 +18,12 @@ use crate::client::service::{ServiceClient, ServiceError};
 use crate::output::Bar;
 
 /// A connection that is silent for so long is dead.
-const SILENCE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long attempts may fail without bringing the backup further.
-const PATIENCE: Duration = Duration::from_secs(60);
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The burst with which a rate-limited backup may catch up after a delay.
-const BURST: Duration = Duration::from_millis(50);
+const MAX_BURST: Duration = Duration::from_millis(50);
 const NO_PARTITION: PartitionId = PartitionId(0);
 
 /// The scope and the rate limit of a backup.
@@ -122,18 +122,19 @@ impl Fetch<'_> {
             if may_pass && failing_since.is_none() {
                 self.bar.note(&format!("{error}; trying on for a minute"));
             }
-            if !may_pass || failing_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
+            if !may_pass || failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT
+            {
                 return Err(error);
             }
             if has_read && kind == Kind::Rows {
                 self.store(Kind::Discard, id, Bytes::new()).await?;
             }
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
     async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
-        let mut response = timeout(SILENCE, self.request(kind, id))
+        let mut response = timeout(IDLE_TIMEOUT, self.request(kind, id))
             .await
             .map_err(|_| BrokenOff)??;
         let mut rest = Bytes::new();
@@ -198,7 +199,7 @@ impl Fetch<'_> {
         self.bar.at(self.bytes);
         if let Some(rate) = self.rate {
             let takes = Duration::from_secs_f64(length as f64 / rate.bytes().max(1) as f64);
-            self.due = self.due.max(Instant::now() - BURST) + takes;
+            self.due = self.due.max(Instant::now() - MAX_BURST) + takes;
             sleep_until(self.due).await;
         }
         Ok(())
@@ -214,7 +215,7 @@ async fn read_exact(
     let mut bytes = BytesMut::with_capacity(length);
     while bytes.len() < length {
         if rest.is_empty() {
-            let Ok(Ok(Some(chunk))) = timeout(SILENCE, response.chunk()).await else {
+            let Ok(Ok(Some(chunk))) = timeout(IDLE_TIMEOUT, response.chunk()).await else {
                 return Err(BrokenOff);
             };
             *rest = chunk;

@@ -32,7 +32,7 @@ use stats::Stats;
 pub(crate) use stats::Summary;
 
 /// How long the last acknowledgements are waited for, over however many connections.
-const DRAIN: Duration = Duration::from_secs(10);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Devices that may be connecting at the same moment.
 const CONNECTING_AT_ONCE: usize = 64;
@@ -166,7 +166,7 @@ async fn run_until_drained(
     shared.stop.cancel();
     tokio::select! {
         ended = all_ended(devices) => return ended,
-        () = tokio::time::sleep(DRAIN) => {}
+        () = tokio::time::sleep(DRAIN_TIMEOUT) => {}
         // A second Ctrl-C.
         _ = tokio::signal::ctrl_c() => {}
     }

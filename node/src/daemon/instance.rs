@@ -21,7 +21,7 @@ const FIRST_FILES: [&str; 4] = ["mqtt.sock", "amqp.sock", owner_socket::FILE, FI
 
 /// How long a node waits for the lock: a killed predecessor may still be giving back its memory, and
 /// [`running`] holds the lock for an instant.
-const PATIENCE: Duration = Duration::from_secs(2);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why the data folder cannot be used.
@@ -57,7 +57,7 @@ impl Instance {
     /// # Errors
     /// Another process holds it; the folder cannot be written.
     pub(crate) async fn claim(directory: &Path) -> Result<Self, InstanceError> {
-        Self::claim_within(directory, PATIENCE).await
+        Self::claim_within(directory, LOCK_TIMEOUT).await
     }
 
     /// As [`Instance::claim`], for a command that writes to the folder in place of its node.

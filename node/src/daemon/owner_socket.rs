@@ -19,9 +19,9 @@ use tokio_util::sync::CancellationToken;
 /// The socket's name in the data folder.
 pub(crate) const FILE: &str = "owner.sock";
 /// The pause after a failed accept, which usually means that the process is out of file descriptors.
-const PAUSE: Duration = Duration::from_secs(1);
+const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 /// How long either side waits for the other.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REQUEST_BYTES: u64 = 4096;
 
 /// Names the connection string that is wanted.
@@ -139,10 +139,10 @@ pub(crate) fn serve(dir: &Path, cluster: &Cluster, stop: CancellationToken) {
         loop {
             match listener.accept().await {
                 // A failure concerns only the caller, who sees the connection end.
-                Ok((stream, _)) => {
-                    drop(tokio::time::timeout(TIMEOUT, answer_request(stream, &cluster)).await)
-                }
-                Err(_) => tokio::time::sleep(PAUSE).await,
+                Ok((stream, _)) => drop(
+                    tokio::time::timeout(REQUEST_TIMEOUT, answer_request(stream, &cluster)).await,
+                ),
+                Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
             }
         }
     }));

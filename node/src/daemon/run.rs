@@ -28,7 +28,7 @@ use roost_http::{HttpState, WebSocketTunnels};
 use rustix::fs::Mode;
 use tokio_util::sync::CancellationToken;
 
-use crate::daemon::address_daemon::KeeperClient;
+use crate::daemon::address_daemon::AddressDaemonClient;
 use crate::daemon::config::NodeConfig;
 use crate::daemon::instance::Instance;
 use crate::daemon::{owner_socket, telemetry};
@@ -210,7 +210,10 @@ fn listen(
         "listening"
     );
     let bound = [mqtt.addresses(), amqp.addresses(), https.addresses()];
-    cluster.hold_addresses(Arc::new(KeeperClient::new(&config.addresses, &bound)));
+    cluster.hold_addresses(Arc::new(AddressDaemonClient::new(
+        &config.addresses,
+        &bound,
+    )));
     Ok(Listeners { mqtt, amqp, https })
 }
 

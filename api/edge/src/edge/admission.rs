@@ -13,12 +13,12 @@ use tokio::time::{Instant, sleep_until};
 use crate::metrics;
 
 /// The interval between connections while the node keeps up: 10,000 a second.
-const FAST: Duration = Duration::from_micros(100);
+const MIN_INTERVAL: Duration = Duration::from_micros(100);
 /// The interval under overload: 250 a second.
-const SLOW: Duration = Duration::from_millis(4);
+const MAX_INTERVAL: Duration = Duration::from_millis(4);
 /// A timer that fires later than this has waited for a processor. It is 1 ms on an idle machine, as timers are
 /// no finer, and 9 ms in half of the cases where all processors are busy.
-const LATE: Duration = Duration::from_millis(5);
+const MAX_TIMER_DELAY: Duration = Duration::from_millis(5);
 /// Connections that may begin at once after a quiet time.
 const BURST: u32 = 10;
 
@@ -43,7 +43,7 @@ impl Admission {
         Admission {
             line: Mutex::new(Pace {
                 full: Instant::now(),
-                pause: FAST,
+                pause: MIN_INTERVAL,
             }),
         }
     }
@@ -66,10 +66,10 @@ impl Admission {
 
 impl Pace {
     fn adapt(&mut self, late: Duration) {
-        self.pause = if late > LATE {
-            (self.pause * 2).clamp(SLOW / 8, SLOW)
+        self.pause = if late > MAX_TIMER_DELAY {
+            (self.pause * 2).clamp(MAX_INTERVAL / 8, MAX_INTERVAL)
         } else {
-            (self.pause * 7 / 8).max(FAST)
+            (self.pause * 7 / 8).max(MIN_INTERVAL)
         };
     }
 
@@ -108,20 +108,20 @@ mod tests {
         let begin = Instant::now();
         let mut pace = Pace {
             full: begin,
-            pause: FAST,
+            pause: MIN_INTERVAL,
         };
         for _ in 0..5 {
-            pace.adapt(2 * LATE);
+            pace.adapt(2 * MAX_TIMER_DELAY);
         }
-        assert_eq!(pace.pause, SLOW);
+        assert_eq!(pace.pause, MAX_INTERVAL);
         for _ in 0..250 {
             pace.count(begin);
         }
         assert_eq!(pace.full, begin + Duration::from_secs(1));
         for _ in 0..50 {
-            pace.adapt(LATE / 5);
+            pace.adapt(MAX_TIMER_DELAY / 5);
         }
-        assert_eq!(pace.pause, FAST);
+        assert_eq!(pace.pause, MIN_INTERVAL);
     }
 
     #[tokio::test]

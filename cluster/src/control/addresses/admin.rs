@@ -13,8 +13,8 @@ use crate::meta::{AddressCommand, AddressRecord, MetaCommand, MetaRejection};
 use crate::shared::Cluster;
 
 /// How long an address may take to arrive. Its status says what is wrong after that.
-const ARRIVAL: Duration = Duration::from_secs(6);
-const RECHECK: Duration = Duration::from_millis(25);
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(6);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// An address of a hub, as its holder reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,8 +65,8 @@ impl Cluster {
             .ok_or(MetaRejection::UnknownUnit)?;
         let objection = match self.shared.ask_probe(holder, ip).await {
             Ok(None) => None,
-            Ok(Some(stranger)) => Some(format!(
-                "{ip} is in use: the machine with {stranger} answers for it"
+            Ok(Some(conflicting_host)) => Some(format!(
+                "{ip} is in use: the machine with {conflicting_host} answers for it"
             )),
             Err(error) => Some(format!(
                 "node {holder} cannot tell whether {ip} is in use: {error}"
@@ -144,13 +144,13 @@ impl Cluster {
                 let states = self.shared.ask_states(record.holder, vec![ip]).await;
                 if states
                     .get(&ip)
-                    .is_some_and(|state| state.is_held() || state.has_stranger())
+                    .is_some_and(|state| state.is_held() || state.has_conflict())
                 {
                     return;
                 }
-                sleep(RECHECK).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
-        let _ = timeout(ARRIVAL, arrived).await;
+        let _ = timeout(ARRIVAL_TIMEOUT, arrived).await;
     }
 }

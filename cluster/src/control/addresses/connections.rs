@@ -23,18 +23,18 @@ use crate::shared::Shared;
 const VERSION: u8 = 1;
 /// The pause between two lists, and what each listed connection adds to it: listing costs the same share of a core
 /// however many there are.
-const PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_FOR_EACH: Duration = Duration::from_micros(200);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL_PER_CONNECTION: Duration = Duration::from_micros(200);
 /// Connections in one message.
 const CHUNK: usize = 2_000;
-const DEADLINE: Duration = Duration::from_secs(10);
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends the list of connections to each other node of the hub whenever it has changed, or that node has restarted.
-pub(super) async fn publish(shared: &Shared, keeper: &dyn AddressKeeper, ip: IpAddr) {
+pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpAddr) {
     let (mut listed, mut told) = (Vec::new(), BTreeMap::new());
     loop {
-        sleep(PAUSE + PAUSE_FOR_EACH * listed.len() as u32).await;
-        let Ok(mut connections) = keeper.connections(ip).await else {
+        sleep(PUBLISH_INTERVAL + INTERVAL_PER_CONNECTION * listed.len() as u32).await;
+        let Ok(mut connections) = daemon.connections(ip).await else {
             continue;
         };
         connections.sort_unstable();
@@ -53,7 +53,7 @@ pub(super) async fn publish(shared: &Shared, keeper: &dyn AddressKeeper, ip: IpA
         let sent = join_all(
             peers
                 .keys()
-                .map(|peer| timeout(DEADLINE, send(shared, *peer, ip, &listed))),
+                .map(|peer| timeout(SEND_TIMEOUT, send(shared, *peer, ip, &listed))),
         )
         .await;
         let reached = peers
@@ -107,7 +107,7 @@ pub(crate) async fn receive_connections(
 /// Forgets the former holder's list, and tickles its connections if that is needed.
 pub(super) async fn tickle(
     shared: &Shared,
-    keeper: &dyn AddressKeeper,
+    daemon: &dyn AddressKeeper,
     ip: IpAddr,
     is_needed: bool,
 ) {
@@ -116,7 +116,7 @@ pub(super) async fn tickle(
         return;
     };
     metrics::connections_tickled(connections.len());
-    if let Err(error) = keeper.tickle(ip, connections).await {
+    if let Err(error) = daemon.tickle(ip, connections).await {
         tracing::warn!(address = %ip, %error, "idle clients of the former holder cannot be told that it is gone");
     }
 }

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use roost_model::{NodeId, UnitId};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::RENEWAL;
+use super::RENEWAL_INTERVAL;
 use crate::control::failover::is_lost_by_majority;
 use crate::control::hub_admin::HubAdminError;
 use crate::control::membership::leads;
@@ -22,11 +22,11 @@ use crate::replica::group::Group;
 use crate::shared::{Cluster, Shared};
 
 /// The other voters lose a link a moment later, so they are asked again soon...
-const ASK_AGAIN: Duration = Duration::from_millis(30);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(30);
 /// ...for this long.
-const RECENT: Duration = Duration::from_secs(1);
+const SETTLE_PERIOD: Duration = Duration::from_secs(1);
 /// How long a stopping node waits for others to take its addresses.
-const HAND_OVER: Duration = Duration::from_secs(2);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Cluster ===
 
@@ -45,16 +45,16 @@ impl Cluster {
                 .iter()
                 .filter(|(_, record)| record.holder == shared.me)
             {
-                let tenure = shared.addresses.tenure(*ip);
+                let lease = shared.addresses.lease(*ip);
                 // The meta leader may have been quicker.
                 let _ = shared.replace_holder(*ip, *record, "it is stopping").await;
                 let has_moved = shared.meta_state().addresses.get(ip) != Some(record);
-                if let Some(tenure) = tenure.filter(|_| has_moved) {
-                    tenure.ended().await;
+                if let Some(lease) = lease.filter(|_| has_moved) {
+                    lease.ended().await;
                 }
             }
         };
-        if timeout(HAND_OVER, handed_over).await.is_err() {
+        if timeout(HAND_OVER_TIMEOUT, handed_over).await.is_err() {
             tracing::warn!("stopping without having handed every address over");
         }
     }
@@ -198,16 +198,16 @@ pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
         .await
         .is_ok()
     {
-        let mut pause = RENEWAL;
+        let mut pause = RENEWAL_INTERVAL;
         if leads(group) {
             let state = shared.meta_state();
             if state
                 .addresses
                 .values()
                 .any(|record| !shared.reaches(record.holder))
-                && last_change.elapsed() < RECENT
+                && last_change.elapsed() < SETTLE_PERIOD
             {
-                pause = ASK_AGAIN;
+                pause = INITIAL_RETRY_DELAY;
             }
             replace_once(&shared, group, &state).await;
         }

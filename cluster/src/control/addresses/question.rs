@@ -23,11 +23,11 @@ use crate::replica::raft::encoding::term_of;
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
-/// For answers that wait for nothing but the keeper.
-const QUICK: Duration = Duration::from_millis(400);
+/// For answers that wait for nothing but the daemon.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
 /// Probes tell when a former holder does not answer in this time.
-const RELEASE: Duration = Duration::from_millis(100);
-const PROBE: Duration = Duration::from_secs(2);
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(100);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Encode, Decode)]
 enum Question {
@@ -51,12 +51,12 @@ pub(super) struct Grants {
 impl Shared {
     /// The addresses for which a voter names this node.
     pub(super) async fn ask_grants(&self, voter: NodeId) -> Option<Grants> {
-        self.ask(voter, Question::Grants, QUICK).await
+        self.ask(voter, Question::Grants, QUERY_TIMEOUT).await
     }
 
     /// Has a node let go of an address that it holds in an epoch before this one. True if it had it.
     pub(super) async fn ask_release(&self, node: NodeId, ip: IpAddr, before: u64) -> bool {
-        self.ask(node, Question::Release { ip, before }, RELEASE)
+        self.ask(node, Question::Release { ip, before }, RELEASE_TIMEOUT)
             .await
             == Some(true)
     }
@@ -67,7 +67,7 @@ impl Shared {
         node: NodeId,
         ips: Vec<IpAddr>,
     ) -> BTreeMap<IpAddr, AddressState> {
-        self.ask(node, Question::States(ips), QUICK)
+        self.ask(node, Question::States(ips), QUERY_TIMEOUT)
             .await
             .unwrap_or_default()
     }
@@ -78,7 +78,7 @@ impl Shared {
         node: NodeId,
         ip: IpAddr,
     ) -> Result<Option<String>, KeeperError> {
-        let answer = self.ask(node, Question::Probe(ip), PROBE).await;
+        let answer = self.ask(node, Question::Probe(ip), PROBE_TIMEOUT).await;
         answer.unwrap_or_else(|| Err(KeeperError("it does not answer".to_owned())))
     }
 
@@ -123,20 +123,20 @@ impl Shared {
         )
     }
 
-    fn keeper(&self) -> Result<&Arc<dyn AddressKeeper>, KeeperError> {
+    fn daemon(&self) -> Result<&Arc<dyn AddressKeeper>, KeeperError> {
         if self.addresses.is_stopping.load(Ordering::Relaxed) {
             return Err(KeeperError("the node is stopping".to_owned()));
         }
-        let keeper = self.addresses.keeper.get().filter(|_| announced(self));
-        keeper.ok_or_else(|| KeeperError("the node is starting".to_owned()))
+        let daemon = self.addresses.daemon.get().filter(|_| announced(self));
+        daemon.ok_or_else(|| KeeperError("the node is starting".to_owned()))
     }
 
     async fn address_state(&self, ip: IpAddr) -> AddressState {
         let state = async {
-            let keeper = self.keeper()?;
+            let daemon = self.daemon()?;
             match self.addresses.state(ip) {
                 Some(state) => Ok(state),
-                None => keeper.check(ip).await.map(|()| AddressState::Able),
+                None => daemon.check(ip).await.map(|()| AddressState::Able),
             }
         };
         state
@@ -166,9 +166,9 @@ pub(crate) async fn answer(
             codec::encode(VERSION, &grants)
         }
         Question::Release { ip, before } => {
-            let released = match shared.addresses.tenure(ip) {
-                Some(tenure) if tenure.epoch < before && !tenure.stop.is_cancelled() => {
-                    tenure.end().await
+            let released = match shared.addresses.lease(ip) {
+                Some(lease) if lease.epoch < before && !lease.stop.is_cancelled() => {
+                    lease.end().await
                 }
                 _ => false,
             };
@@ -179,7 +179,7 @@ pub(crate) async fn answer(
             codec::encode(VERSION, &BTreeMap::from_iter(ips.into_iter().zip(states)))
         }
         Question::Probe(ip) => {
-            let probed = async { shared.keeper()?.probe(ip).await };
+            let probed = async { shared.daemon()?.probe(ip).await };
             codec::encode(VERSION, &probed.await)
         }
     };

@@ -11,7 +11,7 @@ use crate::metrics;
 use crate::shared::Shared;
 
 /// Clocks that are right differ by less.
-const TOLERATED: Duration = Duration::from_secs(10);
+const TOLERATED_SKEW: Duration = Duration::from_secs(10);
 
 /// The partitions that were named.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ impl Dates {
             let ahead = newest.since(now);
             let id = partition.inner.group.id;
             metrics::dated_ahead(hub, partition.id(), ahead);
-            if ahead <= TOLERATED {
+            if ahead <= TOLERATED_SKEW {
                 self.told.remove(&id);
             } else if self.told.insert(id) {
                 tracing::error!(

@@ -11,7 +11,7 @@ use crate::time::millis;
 /// Answers that are looked at for the one that was fastest.
 const ROUNDS: usize = 8;
 /// An answer older than this says nothing of now.
-const FRESH: Duration = Duration::from_secs(3);
+const MAX_ANSWER_AGE: Duration = Duration::from_secs(3);
 /// By how many milliseconds two uptimes may drift apart over the rounds that are looked at.
 const DRIFT: i64 = 20;
 
@@ -83,7 +83,7 @@ impl PeerClock {
 
     /// Its wall clock less *this* machine's uptime, if it was just heard.
     pub(super) fn offset(&self, now: Duration) -> Option<i64> {
-        let fresh = now.saturating_sub(self.heard_at) <= FRESH && !self.rounds.is_empty();
+        let fresh = now.saturating_sub(self.heard_at) <= MAX_ANSWER_AGE && !self.rounds.is_empty();
         fresh.then(|| self.wall + self.ahead())
     }
 }

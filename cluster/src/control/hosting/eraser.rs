@@ -19,7 +19,7 @@ use crate::meta::MetaState;
 use crate::replica::storage::Storage;
 use crate::shared::Shared;
 
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Erases in a task of its own, so that other hubs' replicas are opened meanwhile.
 pub(super) struct Eraser {
@@ -59,7 +59,7 @@ async fn run(storage: Storage, mut states: watch::Receiver<Arc<MetaState>>) {
             .flatten()
         {
             tracing::warn!(%error, "the data of a deleted hub cannot be erased yet");
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             states.mark_changed();
         }
     }

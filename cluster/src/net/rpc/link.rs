@@ -26,7 +26,7 @@ use super::metrics;
 use super::reader::{self, Ended};
 
 /// How long a node that has said goodbye may be away before that is worth a warning.
-const RESTART: Duration = Duration::from_secs(60);
+const RESTART_GRACE: Duration = Duration::from_secs(60);
 
 /// The way to one peer on one lane.
 #[derive(Debug)]
@@ -166,7 +166,7 @@ impl Link {
                 }
                 Err(error) => {
                     metrics::dial_failed();
-                    let restarts = left.is_some_and(|left| left.elapsed() < RESTART);
+                    let restarts = left.is_some_and(|left| left.elapsed() < RESTART_GRACE);
                     if !(restarts && error.is_absence()) {
                         self.log_failure(address, &error, &mut failures);
                     }

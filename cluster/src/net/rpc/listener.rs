@@ -15,7 +15,7 @@ use super::{metrics, reader};
 use crate::net::transport::{Incoming, TransportError};
 
 /// Pause after a failed accept: it usually means that the process is out of file descriptors.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Accepts until the mux stops.
 pub(crate) async fn listen(core: Arc<Core>) {
@@ -52,7 +52,7 @@ async fn accept_all(core: Arc<Core>) {
             Err(TransportError::Closed) => return,
             Err(error) => {
                 tracing::error!(%error, "cannot accept connections of peers");
-                sleep(PAUSE).await;
+                sleep(ACCEPT_BACKOFF).await;
             }
         }
     }

@@ -21,7 +21,7 @@ const CHUNK: usize = 32 * 1024;
 /// With less spare room than this, the buffer grows before the next read.
 const SPARE: usize = 4 * 1024;
 /// How long the end of a connection that this node closes waits for the peer to have seen it.
-const FAREWELL: Duration = Duration::from_millis(250);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Why a connection came to its end.
 #[derive(Debug, Error)]
@@ -101,7 +101,7 @@ pub(crate) async fn run(
         };
         // Only the dialer needs the reason: it dials again.
         let limit = match connection.acceptor {
-            Some(_) => FAREWELL,
+            Some(_) => CLOSE_TIMEOUT,
             None => Duration::ZERO,
         };
         let _ = timeout(limit, farewell).await;

@@ -40,7 +40,7 @@ use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamRecei
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(3);
 
 /// For how long what a peer has shown may stand for its answers. They also count as signs of life.
-const FRESH: Duration = Duration::from_millis(500);
+const MAX_ANSWER_AGE: Duration = Duration::from_millis(500);
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 type AppendStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
@@ -176,7 +176,9 @@ impl PeerClient {
     fn known(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
         let last = request.entries.last()?.log_id();
         self.shown = self.shown.take().filter(|shown| {
-            last <= shown.upto && request.vote == shown.leader && shown.at.elapsed() < FRESH
+            last <= shown.upto
+                && request.vote == shown.leader
+                && shown.at.elapsed() < MAX_ANSWER_AGE
         });
         self.shown.is_some().then_some(last)
     }

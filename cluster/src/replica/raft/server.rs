@@ -33,7 +33,7 @@ use crate::net::rpc::{Refused, Stream, StreamReceiver};
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
 /// How long a snapshot waits until another one is installed; its sender tries again later.
-const TURN: Duration = Duration::from_secs(10);
+const IMPORT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Shorter append requests follow the log's end, and count against no rate limit.
 const CATCH_UP_BYTES: usize = 64 << 10;
@@ -226,7 +226,7 @@ impl RaftServer {
         let rate = rate_of(group);
         let importing = rate.map_or(&self.importing, |_| &self.importing_slowly);
         // The others' senders wait for credit meanwhile, and keep what they are to send from being tidied up.
-        let Ok(_turn) = tokio::time::timeout(TURN, importing.lock()).await else {
+        let Ok(_turn) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, importing.lock()).await else {
             return tracing::debug!("a snapshot is to come later: others take long");
         };
         if let Err(error) = self.try_snapshot(group, header, stream, rate_of).await {

@@ -229,7 +229,7 @@ impl RestoreArgs {
 }
 
 /// Refuses a home outside the new cluster, and beside other hubs a name under which their clients dial the nodes.
-fn check_nodes(backup: &Backup, config: &NodeConfig, has_company: bool) -> anyhow::Result<()> {
+fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
     let (cluster, name) = (
         &config.cluster,
         &backup.hub.unit.settings.configuration.name,
@@ -249,7 +249,7 @@ fn check_nodes(backup: &Backup, config: &NodeConfig, has_company: bool) -> anyho
         .chain([cluster.advertised()]);
     let is_first = config.hub.name == *name;
     ensure!(
-        !has_company || is_first || !addresses.any(|address| name.matches(&address)),
+        !has_other_hubs || is_first || !addresses.any(|address| name.matches(&address)),
         "the hub's name {name} is the address of a node, so it would take over clients of the other hubs: restore it \
          afterwards with --cluster --name"
     );

@@ -6,7 +6,7 @@ use super::nodes::DevNode;
 use crate::output::reasons;
 
 /// Time between two questions.
-const INTERVAL: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Longest time for one answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,7 +34,7 @@ impl Readiness {
     /// Resolves when `GET /readyz` of the node answers with success; `last` always holds the latest
     /// other answer, for the case that the caller times out.
     pub(super) async fn wait(&self, node: &DevNode, last: &mut String) {
-        let mut tick = tokio::time::interval(INTERVAL);
+        let mut tick = tokio::time::interval(POLL_INTERVAL);
         loop {
             tick.tick().await;
             match self.client.get(node.readiness_url()).send().await {

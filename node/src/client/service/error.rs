@@ -17,7 +17,7 @@ use crate::files::FileError;
 use crate::output::one_line;
 
 /// A clock that is less slow than this does no harm.
-const SLOW: Duration = Duration::from_secs(300);
+const MAX_CLOCK_LAG: Duration = Duration::from_secs(300);
 
 /// The text with which nodes of every release refuse a path that they do not have.
 const NO_SUCH_PATH: &str = "there is nothing at this path";
@@ -156,7 +156,7 @@ impl Refusal {
         let theirs = date.and_then(|date| u64::try_from(date.unix_timestamp()).ok());
         let own = clock::after(Duration::ZERO).as_secs();
         let behind = theirs.map(|theirs| Duration::from_secs(theirs.saturating_sub(own)));
-        self.slow = behind.filter(|behind| *behind >= SLOW);
+        self.slow = behind.filter(|behind| *behind >= MAX_CLOCK_LAG);
         self
     }
 }

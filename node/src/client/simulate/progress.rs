@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::Plan;
 use super::stats::Stats;
 
-const INTERVAL: Duration = Duration::from_millis(250);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A bar that counts to `total`.
 pub(super) fn counting(what: &'static str, total: usize) -> ProgressBar {
@@ -22,12 +22,12 @@ pub(super) async fn follow(stats: &Stats, plan: &Plan) {
             .with_style(style("{msg} {wide_bar} {pos}/{len} s")),
         None => ProgressBar::new_spinner().with_style(style("{spinner} {msg} {elapsed}")),
     });
-    let mut tick = tokio::time::interval(INTERVAL);
+    let mut tick = tokio::time::interval(REFRESH_INTERVAL);
     let mut before = stats.acknowledged();
     loop {
         tick.tick().await;
         let acknowledged = stats.acknowledged();
-        let rate = (acknowledged - before) as f64 / INTERVAL.as_secs_f64();
+        let rate = (acknowledged - before) as f64 / REFRESH_INTERVAL.as_secs_f64();
         before = acknowledged;
         bar.0.set_position(bar.0.elapsed().as_secs());
         bar.0.set_message(format!(

@@ -15,11 +15,11 @@ use crate::output::Bar;
 use crate::output::JsonLines;
 
 /// A stream silent for longer than this is dead: the hub waits half a minute for a leader.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Attempts before it is given up.
 const TRIES: u32 = 5;
 /// Between two of them.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 const BUFFER_BYTES: usize = 1 << 20;
 /// The header that names what the policy may not see.
 const LEFT_OUT: &str = "roost-left-out";
@@ -87,7 +87,7 @@ async fn attempts(
                 last = reason;
             }
         }
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     bail!("the export broke off {TRIES} times: {last}")
 }
@@ -124,7 +124,7 @@ async fn attempt(
     let mut lines = 0;
     let mut bytes = response.bytes_stream();
     loop {
-        match timeout(SILENCE, bytes.next()).await {
+        match timeout(IDLE_TIMEOUT, bytes.next()).await {
             Ok(Some(Ok(chunk))) => {
                 lines += chunk.iter().filter(|byte| **byte == b'\n').count() as u64;
                 out.write_all(&chunk).map_err(cannot)?;

@@ -20,7 +20,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Bytes that may wait to be done. A request ends when there are as many, and the hub then does them all.
 const MOST_BYTES: usize = 64 << 20;
 /// A request ends when nothing more has come for so long.
-const IDLE: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A device that the hub is done with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -126,7 +126,7 @@ impl Feed {
             let mut source = self.source.lock().await;
             // An earlier request may have read on while it was given up.
             if self.waiting().chunk(next).is_none() {
-                let piece = timeout(IDLE, source.next()).await.ok()?;
+                let piece = timeout(IDLE_TIMEOUT, source.next()).await.ok()?;
                 self.waiting().push_piece(piece);
             }
         }

@@ -20,9 +20,9 @@ use crate::output::Bar;
 use crate::{files, output};
 
 /// The hub tells its progress twice a second; a stream silent for longer than this is dead.
-const SILENCE: Duration = Duration::from_secs(45);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Between two attempts.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Attempts that may come to nothing, one after the other.
 const TRIES: u32 = 30;
 
@@ -169,7 +169,7 @@ impl Import {
                 }
                 self.feed.forget_errors();
                 bar.say(&format!("line {}: {reason}, again", self.feed.line()));
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -187,7 +187,7 @@ impl Import {
         let mut parser = Parser::default();
         let mut bytes = response.bytes_stream();
         loop {
-            match timeout(SILENCE, bytes.next()).await {
+            match timeout(IDLE_TIMEOUT, bytes.next()).await {
                 Ok(Some(Ok(chunk))) => {
                     let reports = parser.push(&chunk);
                     for report in reports.context("the hub's report cannot be understood")? {

@@ -1,4 +1,4 @@
-//! The node's end of the keeper's socket.
+//! The node's end of the daemon's socket.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -16,11 +16,11 @@ use super::order::{self, Order};
 use super::session::{self, Session};
 use crate::daemon::config::AddressesConfig;
 
-const DEADLINE: Duration = Duration::from_secs(2);
+const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Gives orders to `roost addresses`.
 #[derive(Debug)]
-pub(crate) struct KeeperClient {
+pub(crate) struct AddressDaemonClient {
     /// None if the configuration allows no address.
     socket: Option<PathBuf>,
     /// The addresses of each of the node's listeners.
@@ -28,7 +28,7 @@ pub(crate) struct KeeperClient {
     session: Mutex<Option<Session>>,
 }
 
-impl KeeperClient {
+impl AddressDaemonClient {
     pub(crate) fn new(config: &AddressesConfig, listeners: &[&[SocketAddr]]) -> Self {
         Self {
             socket: (!config.networks.is_empty()).then(|| config.socket.clone()),
@@ -37,7 +37,7 @@ impl KeeperClient {
         }
     }
 
-    /// The session with the keeper; none with a keeper of release 0.2, or without one.
+    /// The session with the daemon; none with a daemon of release 0.2, or without one.
     async fn session(&self, socket: &Path) -> Option<Session> {
         let mut session = self.session.lock().await;
         if session.as_ref().is_none_or(Session::has_ended) {
@@ -67,7 +67,7 @@ impl KeeperClient {
             let answer = self.exchange(socket, order::encode(&(ip, order))).await?;
             order::decode(&answer)
         };
-        let answer = timeout(DEADLINE, exchange)
+        let answer = timeout(ORDER_TIMEOUT, exchange)
             .await
             .unwrap_or_else(|late| Err(late.into()));
         answer.unwrap_or_else(|error| {
@@ -95,7 +95,7 @@ fn check_listeners(listeners: &[Vec<SocketAddr>], ip: IpAddr) -> Result<(), Keep
     Ok(())
 }
 
-impl AddressKeeper for KeeperClient {
+impl AddressKeeper for AddressDaemonClient {
     fn check(&self, ip: IpAddr) -> Kept<'_, ()> {
         async move {
             self.ask::<()>(ip, Order::Check).await?;
@@ -132,14 +132,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn orders_share_one_connection_unless_the_keeper_has_no_sessions() {
+    async fn orders_share_one_connection_unless_the_daemon_has_no_sessions() {
         let folder = tempfile::tempdir().unwrap();
         let config = AddressesConfig {
             networks: vec!["192.0.2.0/24".parse().unwrap()],
             socket: folder.path().join("keeper.sock"),
             ..AddressesConfig::default()
         };
-        let (client, ip) = (KeeperClient::new(&config, &[]), [192, 0, 2, 1].into());
+        let (client, ip) = (
+            AddressDaemonClient::new(&config, &[]),
+            [192, 0, 2, 1].into(),
+        );
         let answer = |released| order::encode(&Ok::<bool, KeeperError>(released));
 
         let single = UnixListener::bind(&config.socket).unwrap();

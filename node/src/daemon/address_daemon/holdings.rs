@@ -23,20 +23,20 @@ use super::sockets;
 /// The kernel removes an address up to this much after its lifetime, which is in whole seconds.
 const KERNEL_LATE: Duration = Duration::from_millis(300);
 /// Pauses between the first announcements. Linux ignores some within a second of a change, and a former holder that was
-/// not heard may have answered until its right ended.
-const FIRST_PAUSES: [Duration; 3] = [
+/// not heard may have answered until its lease ended.
+const INITIAL_ANNOUNCE_DELAYS: [Duration; 3] = [
     Duration::from_millis(1100),
     Duration::from_millis(1100),
     Duration::from_millis(2200),
 ];
 /// Switches forget after five minutes, while routers remember for twenty.
-const REPEAT: Duration = Duration::from_secs(60);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(60);
 /// Connections stay until the next holder has announced itself and answers that were under way have left...
 const BEFORE_RESETS: Duration = Duration::from_millis(500);
 /// ...and the address stays on `lo` this long after the last reset.
 const AFTER_RESETS: Duration = Duration::from_secs(1);
 /// The longest pause between two resets.
-const PACE: Duration = Duration::from_millis(20);
+const MAX_RESET_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub(super) struct Holdings {
@@ -56,7 +56,7 @@ struct Held {
 }
 
 impl Holdings {
-    /// Fails without the rights over the network.
+    /// Fails without CAP_NET_ADMIN and CAP_NET_RAW.
     pub(super) async fn open(drain: Duration) -> anyhow::Result<Self> {
         Ok(Self {
             neighbours: Arc::new(Neighbours::open()?),
@@ -81,7 +81,7 @@ impl Holdings {
             .draining
             .get(&ip)
             .is_some_and(|task| !task.is_finished());
-        // One that a killed keeper has left ends by itself.
+        // One that a killed daemon has left ends by itself.
         ensure!(
             self.is_held(ip) || is_draining || !is_on_machine(ip)?,
             "the machine has the address by other means"
@@ -156,10 +156,12 @@ impl Holdings {
         Ok(true)
     }
 
-    /// How long it is until the first right ends.
+    /// How long it is until the first lease expires.
     pub(super) fn next_expiry(&self) -> Duration {
         let first = self.held.values().map(|held| held.until).min();
-        first.map_or(REPEAT, |until| until.saturating_sub(SystemClock.uptime()))
+        first.map_or(ANNOUNCE_INTERVAL, |until| {
+            until.saturating_sub(SystemClock.uptime())
+        })
     }
 
     pub(super) async fn release_expired(&mut self) {
@@ -187,7 +189,10 @@ impl Holdings {
 }
 
 async fn announce_again(neighbours: Arc<Neighbours>, link: Link, ip: IpAddr) {
-    for pause in FIRST_PAUSES.into_iter().chain(std::iter::repeat(REPEAT)) {
+    for pause in INITIAL_ANNOUNCE_DELAYS
+        .into_iter()
+        .chain(std::iter::repeat(ANNOUNCE_INTERVAL))
+    {
         sleep(pause).await;
         neighbours.announce(&link, ip);
     }
@@ -199,10 +204,10 @@ async fn reset_connections(ip: IpAddr, longest: Duration) -> io::Result<()> {
     sleep(BEFORE_RESETS).await;
     let list = async || spawn_blocking(move || sockets::list(ip)).await?;
     let connections = list().await?;
-    let steps = (longest.as_millis() / PACE.as_millis()).max(1) as usize;
+    let steps = (longest.as_millis() / MAX_RESET_INTERVAL.as_millis()).max(1) as usize;
     for step in connections.chunks(connections.len().div_ceil(steps).max(1)) {
         sockets::reset(step)?;
-        sleep(PACE).await;
+        sleep(MAX_RESET_INTERVAL).await;
     }
     sleep(AFTER_RESETS).await;
     sockets::reset(&list().await?)

@@ -19,7 +19,7 @@ impl Netlink {
         let (connection, handle, _) = rtnetlink::new_connection()?;
         tokio::spawn(connection);
         let netlink = Netlink(handle);
-        // The kernel checks the right before it finds that there is no such address.
+        // The kernel checks the capability before it finds that there is no such address.
         netlink.remove(LOOPBACK, Ipv4Addr::BROADCAST.into()).await?;
         Ok(netlink)
     }

@@ -1,7 +1,7 @@
-//! What the node asks of the keeper.
+//! What the node asks of the daemon.
 //!
 //! Orders travel in a [session](super::session). Release 0.2 has none: there each order has a connection of its own, and
-//! ends with the sender's half of it. Node and keeper still speak that way with a partner of that release.
+//! ends with the sender's half of it. Node and daemon still speak that way with a partner of that release.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use roost_model::codec;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-/// Node and keeper are restarted one after the other, so a later release must go on reading this version.
+/// Node and daemon are restarted one after the other, so a later release must go on reading this version.
 const VERSION: u8 = 1;
 pub(super) const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
 

@@ -1,4 +1,4 @@
-//! The keeper's process: takes the node's orders, one after the other.
+//! The daemon's process: takes the node's orders, one after the other.
 
 use std::fs::{self, Permissions};
 use std::net::IpAddr;
@@ -27,9 +27,9 @@ use crate::output::reasons;
 use crate::signals::Signals;
 
 /// A node that stands still in the middle of an order holds up nothing for longer.
-const READ: Duration = Duration::from_millis(250);
+const READ_TIMEOUT: Duration = Duration::from_millis(250);
 
-struct Keeper {
+struct Daemon {
     config: AddressesConfig,
     uid: u32,
     holdings: Holdings,
@@ -41,7 +41,7 @@ struct Keeper {
 /// Runs until it is told to stop. Connections to an address that leaves are ended within `drain`.
 ///
 /// # Errors
-/// No network is allowed, the user is unknown, a right is missing, or the socket cannot be made.
+/// No network is allowed, the user is unknown, a capability is missing, or the socket cannot be made.
 pub(crate) async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<()> {
     ensure!(
         !config.networks.is_empty(),
@@ -62,29 +62,32 @@ pub(crate) async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::R
     let (ordered, mut orders) = mpsc::channel::<(Pid, Request)>(1);
     let networks: Vec<String> = config.networks.iter().map(ToString::to_string).collect();
     tracing::info!(socket = %config.socket.display(), networks = networks.join(", "), "waiting for the node's orders");
-    let mut keeper = Keeper {
+    let mut daemon = Daemon {
         config,
         uid: user.uid.as_raw(),
         holdings,
         node: None,
     };
     loop {
-        let next_expiry = keeper.holdings.next_expiry();
+        let next_expiry = daemon.holdings.next_expiry();
         tokio::select! {
             biased;
             () = signals.stop() => break,
-            () = ended(keeper.node.as_ref()) => {
-                keeper.node = None;
-                keeper.holdings.release_all("the node has ended").await;
+            () = ended(daemon.node.as_ref()) => {
+                daemon.node = None;
+                daemon.holdings.release_all("the node has ended").await;
             }
-            () = sleep(next_expiry) => keeper.holdings.release_expired().await,
-            Some((pid, request)) = orders.recv() => keeper.obey(pid, request).await,
-            stream = accept(&listener) => keeper.obey_single(stream).await,
-            stream = accept(&sessions) => keeper.start_session(stream, ordered.clone()),
+            () = sleep(next_expiry) => daemon.holdings.release_expired().await,
+            Some((pid, request)) = orders.recv() => daemon.obey(pid, request).await,
+            stream = accept(&listener) => daemon.obey_single(stream).await,
+            stream = accept(&sessions) => daemon.start_session(stream, ordered.clone()),
         }
     }
-    keeper.holdings.release_all("the keeper is stopping").await;
-    keeper.holdings.drained().await;
+    daemon
+        .holdings
+        .release_all("the address daemon is stopping")
+        .await;
+    daemon.holdings.drained().await;
     tracing::info!("stopped");
     Ok(())
 }
@@ -101,7 +104,8 @@ fn listen(path: &Path, group: u32) -> anyhow::Result<UnixListener> {
     fs::create_dir_all(path.parent().unwrap_or(path))?;
     let listener = UnixListener::bind(path)?;
     // Other users could fill its backlog.
-    chown(path, None, Some(group)).context("the keeper must be in the group of the node's user")?;
+    chown(path, None, Some(group))
+        .context("the address daemon must be in the group of the node's user")?;
     fs::set_permissions(path, Permissions::from_mode(0o660))?;
     Ok(listener)
 }
@@ -112,7 +116,7 @@ async fn accept(listener: &UnixListener) -> UnixStream {
             Ok((stream, _)) => return stream,
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection of the node");
-                sleep(READ).await;
+                sleep(READ_TIMEOUT).await;
             }
         }
     }
@@ -125,7 +129,7 @@ async fn ended(node: Option<&(Pid, pipe::Receiver)>) {
     }
 }
 
-impl Keeper {
+impl Daemon {
     /// Another user's connection is closed; its node then sends a single order, whose answer names the cause.
     fn start_session(&self, stream: UnixStream, ordered: mpsc::Sender<(Pid, Request)>) {
         let Ok(pid) = self.authorize(&stream) else {
@@ -142,7 +146,7 @@ impl Keeper {
         let (reply, answered) = oneshot::channel();
         match self.authorize(&stream) {
             Ok(pid) => {
-                if let Ok(Ok(order)) = timeout(READ, order::receive(&mut stream)).await {
+                if let Ok(Ok(order)) = timeout(READ_TIMEOUT, order::receive(&mut stream)).await {
                     self.obey(pid, (order, reply)).await;
                 }
             }

@@ -1,4 +1,4 @@
-//! A lasting connection between node and keeper, so that a node without free files still renews its addresses.
+//! A lasting connection between node and daemon, so that a node without free files still renews its addresses.
 //!
 //! A frame is an order's number, a length and an encoded [order](super::order) or its answer. Orders are obeyed in the
 //! order in which they are sent; answers come as they are ready.
@@ -76,7 +76,7 @@ impl Session {
     }
 }
 
-/// The keeper's end: hands the orders of a connection to `obey` one after the other, until it closes.
+/// The daemon's end: hands the orders of a connection to `obey` one after the other, until it closes.
 pub(super) async fn serve<F>(mut stream: UnixStream, obey: impl Fn(Request) -> F)
 where
     F: Future<Output = ()>,
@@ -89,7 +89,7 @@ where
             obey((order, reply)).await;
             let answered = answered.clone();
             tokio::spawn(async move {
-                // An order that the keeper cannot read gets an empty answer.
+                // An order that the daemon cannot read gets an empty answer.
                 let _ = answered
                     .send((number, answer.await.unwrap_or_default()))
                     .await;
@@ -132,7 +132,7 @@ mod tests {
     async fn a_slow_order_holds_up_no_other_and_gets_its_own_answer() {
         let (near, far) = UnixStream::pair().unwrap();
         let (obeyed, mut orders) = mpsc::channel(QUEUE);
-        let keeper = tokio::spawn(serve(far, move |request| {
+        let daemon = tokio::spawn(serve(far, move |request| {
             let obeyed = obeyed.clone();
             async move { obeyed.send(request).await.unwrap() }
         }));
@@ -150,7 +150,7 @@ mod tests {
         slow.send(b"nobody".to_vec()).unwrap();
         assert_eq!(probe.await.unwrap().unwrap(), b"nobody");
 
-        keeper.abort();
+        daemon.abort();
         assert_eq!(ask(b"hold").await.unwrap(), None);
     }
 }

@@ -13,9 +13,9 @@ use tokio::time::sleep;
 
 /// So many are sent at once, with this pause behind them: 10,000 a second.
 const BURST: usize = 100;
-const PAUSE: Duration = Duration::from_millis(10);
+const BURST_INTERVAL: Duration = Duration::from_millis(10);
 /// All are sent again behind the second announcement, in case the first was lost.
-const AGAIN: Duration = Duration::from_millis(1200);
+const REPEAT_DELAY: Duration = Duration::from_millis(1200);
 
 /// Sends the tickles from an address that this machine holds, in a task of its own.
 pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Result<()> {
@@ -24,7 +24,7 @@ pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Resul
     socket.bind(&own.into())?;
     socket.set_nonblocking(true)?;
     tokio::spawn(async move {
-        for pause in [Duration::ZERO, AGAIN] {
+        for pause in [Duration::ZERO, REPEAT_DELAY] {
             sleep(pause).await;
             for burst in connections.chunks(BURST) {
                 for connection in burst {
@@ -32,7 +32,7 @@ pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Resul
                     // A client that cannot be reached finds out by its keep-alive.
                     let _ = socket.send_to(&bare_ack(ip, *connection), &peer.into());
                 }
-                sleep(PAUSE).await;
+                sleep(BURST_INTERVAL).await;
             }
         }
     });

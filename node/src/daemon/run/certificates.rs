@@ -14,13 +14,13 @@ use tokio_util::sync::CancellationToken;
 use super::metrics;
 
 /// How often the files are checked for changes. SIGHUP reloads them at once.
-const INTERVAL: Duration = Duration::from_secs(2);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long before its end a certificate is first spoken of.
-const SOON: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const EXPIRY_WARNING_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// How long before its end that becomes an error.
-const URGENT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const EXPIRY_ERROR_PERIOD: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The certificates that a node knows of. Clones share them.
 #[derive(Debug, Clone)]
@@ -94,7 +94,7 @@ impl Certificates {
             Ok(hang_up) => hang_up,
             Err(error) => return tracing::error!(%error, "SIGHUP cannot be caught"),
         };
-        let mut tick = tokio::time::interval(INTERVAL);
+        let mut tick = tokio::time::interval(RELOAD_INTERVAL);
         let mut daily = tokio::time::interval(DAY);
         let mut complained = false;
         loop {
@@ -206,7 +206,7 @@ impl Expiry {
     fn of(holder: Holder, not_after: Timestamp, now: Timestamp) -> Option<Expiry> {
         let left = not_after.since(now);
         let days_left = (now <= not_after).then_some(left.as_secs() / DAY.as_secs());
-        (left < SOON).then_some(Expiry {
+        (left < EXPIRY_WARNING_PERIOD).then_some(Expiry {
             holder,
             not_after,
             days_left,
@@ -220,7 +220,7 @@ impl Expiry {
     }
 
     fn is_urgent(&self) -> bool {
-        let urgent = URGENT.as_secs() / DAY.as_secs();
+        let urgent = EXPIRY_ERROR_PERIOD.as_secs() / DAY.as_secs();
         self.days_left.is_none_or(|days| days < urgent)
     }
 }

@@ -15,7 +15,7 @@ use super::deleted_hubs::HubLabels;
 use super::{files, metrics};
 
 /// How often readiness is looked at for the log, and the histograms are compacted.
-const INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state that the probes report. Clones share it.
 #[derive(Clone)]
@@ -84,7 +84,7 @@ impl State {
 
     /// Writes a line whenever readiness changes, for as long as it is polled.
     pub(super) async fn log_readiness(&self) {
-        let mut tick = tokio::time::interval(INTERVAL);
+        let mut tick = tokio::time::interval(POLL_INTERVAL);
         let mut was_ready = false;
         loop {
             tick.tick().await;

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use super::*;
 
 /// Long enough for any disk; only a test that fails waits for it.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn open(dir: &Path) -> LogStore {
     LogStore::open(dir, LogOptions::default()).unwrap()
@@ -36,7 +36,7 @@ fn completion() -> (Completion, Receiver<Result<(), EngineError>>) {
 fn outcome(submit: impl FnOnce(Completion)) -> Result<(), EngineError> {
     let (done, result) = completion();
     submit(done);
-    result.recv_timeout(PATIENCE).unwrap()
+    result.recv_timeout(TEST_TIMEOUT).unwrap()
 }
 
 fn wait(submit: impl FnOnce(Completion)) {
@@ -68,7 +68,7 @@ fn hold_flusher(store: &LogStore) -> SyncSender<()> {
         assert!(held.recv().is_err());
     });
     log.save_vote(Bytes::new(), hold);
-    inside.recv_timeout(PATIENCE).unwrap();
+    inside.recv_timeout(TEST_TIMEOUT).unwrap();
     release
 }
 
@@ -221,5 +221,5 @@ fn the_last_handle_may_be_dropped_by_a_completion() {
     });
     log.append(1, entries(&["a"]), finish);
     drop((log, store, held));
-    assert_eq!(result.recv_timeout(PATIENCE).unwrap(), Ok(()));
+    assert_eq!(result.recv_timeout(TEST_TIMEOUT).unwrap(), Ok(()));
 }

@@ -14,7 +14,7 @@ async fn pipelined_calls_arrive_in_order_and_each_answer_finds_its_caller() {
             B,
             (n % 50) as u8,
             Bytes::copy_from_slice(&n.to_le_bytes()),
-            PATIENCE,
+            TEST_TIMEOUT,
         )
     });
     let answering = async {
@@ -38,7 +38,7 @@ async fn pipelined_calls_arrive_in_order_and_each_answer_finds_its_caller() {
 #[tokio::test]
 async fn a_refusal_brings_its_code_and_a_dropped_call_is_refused() {
     let (_net, a, mut b) = pair(options(), options()).await;
-    let (refused, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), PATIENCE), async {
+    let (refused, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT), async {
         b.next_call()
             .await
             .reply
@@ -51,7 +51,7 @@ async fn a_refusal_brings_its_code_and_a_dropped_call_is_refused() {
             message: "not the leader".into()
         })
     );
-    let (dropped, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), PATIENCE), async {
+    let (dropped, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT), async {
         drop(b.next_call().await.reply);
     });
     let code = Refused::UNANSWERED;
@@ -68,7 +68,7 @@ async fn a_late_answer_hurts_nobody() {
     );
     let late = b.next_call().await;
     late.reply.send(Ok(Bytes::from_static(b"late")));
-    let (answer, ()) = tokio::join!(a.network.call(B, 2, Bytes::new(), PATIENCE), async {
+    let (answer, ()) = tokio::join!(a.network.call(B, 2, Bytes::new(), TEST_TIMEOUT), async {
         let call = b.next_call().await;
         assert_eq!(call.kind, 2);
         call.reply.send(Ok(Bytes::from_static(b"in time")));
@@ -83,19 +83,19 @@ async fn the_largest_payload_passes_both_ways_and_a_larger_one_is_refused() {
     let largest = Bytes::from(vec![7; MAX_PAYLOAD]);
     let answer = a
         .network
-        .call(B, 1, largest.clone(), PATIENCE)
+        .call(B, 1, largest.clone(), TEST_TIMEOUT)
         .await
         .unwrap();
     assert!(answer == largest);
     let larger = Bytes::from(vec![7; MAX_PAYLOAD + 1]);
-    let answer = a.network.call(B, 1, larger, PATIENCE).await;
+    let answer = a.network.call(B, 1, larger, TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::TooLarge(MAX_PAYLOAD + 1)));
 }
 
 #[tokio::test]
 async fn an_answer_that_is_too_large_becomes_a_refusal() {
     let (_net, a, mut b) = pair(options(), options()).await;
-    let (answer, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), PATIENCE), async {
+    let (answer, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT), async {
         b.next_call()
             .await
             .reply
@@ -109,7 +109,7 @@ async fn an_answer_that_is_too_large_becomes_a_refusal() {
 async fn strangers_and_the_node_itself_cannot_be_reached() {
     let (_net, a, _b) = pair(options(), options()).await;
     for node in [A, NodeId(99)] {
-        let answer = a.network.call(node, 1, Bytes::new(), PATIENCE).await;
+        let answer = a.network.call(node, 1, Bytes::new(), TEST_TIMEOUT).await;
         assert_eq!(answer, Err(CallError::Unreachable));
     }
 }
@@ -123,7 +123,7 @@ async fn callers_wait_while_the_window_of_unanswered_calls_is_full() {
     let (_net, a, mut b) = pair(of_a, options()).await;
     let network = a.network.clone();
     let calls = tokio::spawn(async move {
-        let call = |_| network.call(B, 1, Bytes::from(vec![0; 1000]), PATIENCE);
+        let call = |_| network.call(B, 1, Bytes::from(vec![0; 1000]), TEST_TIMEOUT);
         join_all((0..40).map(call)).await
     });
     // Seven calls of 1,256 bytes fit; a stream that was opened later has overtaken the others.
@@ -157,7 +157,7 @@ async fn a_peer_refuses_more_unanswered_calls_than_it_can_hold() {
     let (_net, a, mut b) = pair(options(), of_b).await;
     let network = a.network.clone();
     let mut calls: futures::stream::FuturesUnordered<_> = (0..20)
-        .map(|_| network.call(B, 1, Bytes::from(vec![0; 1000]), PATIENCE))
+        .map(|_| network.call(B, 1, Bytes::from(vec![0; 1000]), TEST_TIMEOUT))
         .collect();
     for _ in 0..13 {
         let code = Refused::OVERLOADED;

@@ -17,7 +17,7 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
     let network = a.network.clone();
     let calls = (0..20).map(|_| {
         let network = network.clone();
-        tokio::spawn(async move { network.call(B, 1, Bytes::new(), PATIENCE).await })
+        tokio::spawn(async move { network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await })
     });
     let calls: Vec<_> = calls.collect();
     let mut held = Vec::new();
@@ -32,7 +32,7 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
     }
     assert!(cut.elapsed() < AT_ONCE, "{:?}", cut.elapsed());
     assert!(!a.network.is_up(B));
-    let answer = a.network.call(B, 1, Bytes::new(), PATIENCE).await;
+    let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::Unreachable));
     // Answers to calls of a dead link go nowhere.
     held.into_iter()
@@ -41,7 +41,10 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
     net.set_paths(A, B, Path::Open);
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
     let _b = b.echo();
-    a.network.call(B, 1, Bytes::new(), PATIENCE).await.unwrap();
+    a.network
+        .call(B, 1, Bytes::new(), TEST_TIMEOUT)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -63,7 +66,10 @@ async fn a_silent_peer_is_down_after_a_while_and_an_idle_one_is_not() {
     net.set_path(B, A, Path::Open);
     until_up(&a.network, B).await;
     let _b = b.echo();
-    a.network.call(B, 1, Bytes::new(), PATIENCE).await.unwrap();
+    a.network
+        .call(B, 1, Bytes::new(), TEST_TIMEOUT)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -80,7 +86,10 @@ async fn a_restarted_peer_is_found_again_with_its_new_incarnation() {
     let _b = memory_node(&net, B, again).echo();
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
     assert_eq!(a.network.links().borrow().get(&B), Some(&Incarnation(2)));
-    a.network.call(B, 1, Bytes::new(), PATIENCE).await.unwrap();
+    a.network
+        .call(B, 1, Bytes::new(), TEST_TIMEOUT)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -93,7 +102,7 @@ async fn a_peer_that_comes_back_by_itself_is_dialed_without_waiting_for_the_back
     };
     let a = memory_node(&net, A, patient);
     a.network.set_peers(BTreeMap::from([(B, vec![address(B)])]));
-    let answer = a.network.call(B, 1, Bytes::new(), PATIENCE).await;
+    let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::Unreachable));
     let b = memory_node(&net, B, options());
     connect(&b.network, A, address(A)).await;
@@ -141,7 +150,7 @@ async fn a_removed_node_is_cut_off_and_told_so() {
     b.network.turn_away(&BTreeSet::from([A]));
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
     within(expelled.wait_for(|told| *told)).await.unwrap();
-    let answer = a.network.call(B, 1, Bytes::new(), PATIENCE).await;
+    let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::Unreachable));
     // A new process with the same certificate fares no better, and others are welcome.
     a.network.shutdown().await;
@@ -191,9 +200,12 @@ async fn an_acceptor_that_panics_costs_its_connection_only() {
     let (_net, a, b) = pair(options(), options()).await;
     let _b = b.echo();
     let mut events = a.network.link_events();
-    let answer = a.network.call(B, PANIC, Bytes::new(), PATIENCE).await;
+    let answer = a.network.call(B, PANIC, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::Closed));
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
-    a.network.call(B, 1, Bytes::new(), PATIENCE).await.unwrap();
+    a.network
+        .call(B, 1, Bytes::new(), TEST_TIMEOUT)
+        .await
+        .unwrap();
 }

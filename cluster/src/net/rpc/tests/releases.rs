@@ -26,7 +26,7 @@ async fn nodes_of_two_releases_link_and_know_what_the_other_one_knows() {
     assert_eq!(a.network.newest_level(B), Some(Level::FIRST));
     connect(&b.network, A, address(A)).await;
     let network = b.echo();
-    let echoed = a.network.call(B, 1, Bytes::from_static(b"x"), PATIENCE);
+    let echoed = a.network.call(B, 1, Bytes::from_static(b"x"), TEST_TIMEOUT);
     assert_eq!(echoed.await.unwrap(), "x");
     drop(network);
 

@@ -46,7 +46,7 @@ async fn a_sender_stalls_when_nobody_reads_and_goes_on_after() {
         let mut stalled = std::pin::pin!(near.send(vec![2; 1000].into()));
         assert!(poll!(&mut stalled).is_pending());
         // The peer has everything and still gives no credit, because nobody takes it.
-        let answer = a.network.call(B, 1, Bytes::new(), PATIENCE);
+        let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT);
         let (answer, ()) = tokio::join!(answer, async {
             b.next_call().await.reply.send(Ok(Bytes::new()));
         });

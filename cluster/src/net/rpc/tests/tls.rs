@@ -132,14 +132,23 @@ async fn calls_and_streams_pass_between_nodes_in_both_directions() {
         async move {
             let payload = Bytes::from(vec![n as u8; (n as usize * 7) % 3000]);
             assert_eq!(
-                network.call(A, 1, payload.clone(), PATIENCE).await.unwrap(),
+                network
+                    .call(A, 1, payload.clone(), TEST_TIMEOUT)
+                    .await
+                    .unwrap(),
                 payload
             );
         }
     });
     within(futures::future::join_all(calls)).await;
     let big = Bytes::from(vec![5; 9 << 20]);
-    assert!(b.network.call(A, 1, big.clone(), PATIENCE).await.unwrap() == big);
+    assert!(
+        b.network
+            .call(A, 1, big.clone(), TEST_TIMEOUT)
+            .await
+            .unwrap()
+            == big
+    );
 
     // A stream from A to B, on the other lane.
     let mut near = a.open(B, Lane::Bulk, 3, Bytes::new()).await.unwrap();
@@ -171,7 +180,7 @@ async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
     connect(&a.network, B, address.to_string()).await;
     let mut events = a.network.link_events();
     let network = a.network.clone();
-    let call = tokio::spawn(async move { network.call(B, 1, Bytes::new(), PATIENCE).await });
+    let call = tokio::spawn(async move { network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await });
     let _held = b.next_call().await;
 
     let stopped = std::time::Instant::now();
@@ -192,7 +201,10 @@ async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
     };
     let _b = Node::start(B, Arc::new(second), again).echo();
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
-    a.network.call(B, 1, Bytes::new(), PATIENCE).await.unwrap();
+    a.network
+        .call(B, 1, Bytes::new(), TEST_TIMEOUT)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -277,7 +289,10 @@ async fn plaintext_is_refused_and_others_are_served_meanwhile() {
     assert!(ended.is_err() || answer.len() < 64, "{answer:?}");
     let (a, _) = fixture.node(A, options());
     connect(&a.network, B, address.to_string()).await;
-    a.network.call(B, 1, Bytes::new(), PATIENCE).await.unwrap();
+    a.network
+        .call(B, 1, Bytes::new(), TEST_TIMEOUT)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::{Paint, json, one_line, say};
 
 /// Between two looks when there is nothing.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Print what became of messages that were sent with --ack; what was printed is done with
 #[derive(Debug, Args)]
@@ -41,7 +41,7 @@ impl FeedbackArgs {
             } else if began.elapsed() >= self.wait {
                 break;
             } else {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         if count == 0 && !self.json {

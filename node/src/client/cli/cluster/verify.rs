@@ -12,7 +12,7 @@ use crate::client::service::{HubSummary, ServiceClient, ServiceError, TargetArgs
 use crate::output::{Paint, one_line, say};
 
 /// How long the replicas of one partition may take to read all their rows.
-const LIMIT: Duration = Duration::from_secs(30 * 60);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Compare all copies of each partition, row by row: of all hubs, or of the one in --hub
 #[derive(Debug, Args)]
@@ -66,7 +66,7 @@ impl VerifyArgs {
             let path = ["admin", "cluster", "partitions", &id, "checksums"];
             let compared = async {
                 client
-                    .get_within(&path, &query, LIMIT)
+                    .get_within(&path, &query, SCAN_TIMEOUT)
                     .await?
                     .json::<Comparison>()
                     .await

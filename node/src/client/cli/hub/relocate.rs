@@ -29,9 +29,9 @@ The hub serves meanwhile. Its partitions are copied, the new nodes take over, it
 the old nodes free their disks. Ctrl-C leaves the move running. With the nodes on which it lives
 already, the hub is only confined to them. See docs/operations/moving-a-hub.md.";
 
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The node that is asked may die, or the address that leads to it may move.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Move a hub with its addresses to other nodes; needs the cluster key, if there is one
 #[derive(Debug, Args)]
@@ -144,14 +144,14 @@ async fn follow(
                 to.get_or_insert(progress.to);
             }
             Err(error) if error.is_not_found() => return Ok(()),
-            Err(error) if error.is_transient() && answered.elapsed() < PATIENCE => {}
+            Err(error) if error.is_transient() && answered.elapsed() < RETRY_TIMEOUT => {}
             Err(error) => {
                 return Err(
                     anyhow::Error::from(error).context("the move goes on, but cannot be followed")
                 );
             }
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -22,7 +22,7 @@ back, that loses nothing, and a rescue may. The other hubs serve meanwhile. If m
 cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md.";
 
 /// Each partition's log is applied and its twins are rewritten, one partition after the other.
-const TIMEOUT: Duration = Duration::from_secs(3600);
+const RESCUE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Let a hub go on that has lost its quorum for good, while the others serve; needs the cluster key, if there is one
 #[derive(Debug, Args)]
@@ -81,7 +81,7 @@ impl RescueArgs {
         }
         let body = json!({ "lost": self.lost, "acceptLoss": self.accept_loss });
         client
-            .send_json_within(Method::POST, &path, &body, TIMEOUT)
+            .send_json_within(Method::POST, &path, &body, RESCUE_TIMEOUT)
             .await?;
         say!("{} {name}", Paint::stdout().good("rescued"));
         say!(

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use crate::client::service::{ServiceClient, ServiceError, SseParser};
 
 /// The hub sends a comment every 15 seconds; a stream silent for longer than this is dead.
-const SILENCE: Duration = Duration::from_secs(45);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Time between two attempts while the hub does not answer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -89,7 +89,7 @@ impl PartitionReader {
         let mut parser = SseParser::default();
         let mut bytes = response.bytes_stream();
         loop {
-            match tokio::time::timeout(SILENCE, bytes.next()).await {
+            match tokio::time::timeout(IDLE_TIMEOUT, bytes.next()).await {
                 Ok(Some(Ok(chunk))) => {
                     for event in parser.push(&chunk) {
                         if let Err(end) = self.deliver(&event.name, &event.data).await {
@@ -110,7 +110,7 @@ impl PartitionReader {
     async fn deliver(&mut self, name: &str, data: &str) -> Result<(), End> {
         if name == "error" {
             let reason = ServiceError::from_event(data);
-            return Err(if reason.is_transient() || has_run_out(&reason) {
+            return Err(if reason.is_transient() || has_expired(&reason) {
                 End::Broken
             } else {
                 End::Failed(reason.into())
@@ -131,19 +131,19 @@ impl PartitionReader {
 
 /// Whether a stream ended with its token: the next one has a new token, and is refused at once if the key is no longer
 /// good.
-fn has_run_out(reason: &ServiceError) -> bool {
+fn has_expired(reason: &ServiceError) -> bool {
     matches!(reason, ServiceError::Refused(refusal) if refusal.status.as_u16() == 401)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ServiceError, has_run_out};
+    use super::{ServiceError, has_expired};
 
     #[test]
     fn a_stream_that_ended_with_its_token_is_asked_for_again() {
         let told = |code: u32| {
             let body = format!(r#"{{"Message":"ErrorCode:X;x","errorCode":{code}}}"#);
-            has_run_out(&ServiceError::from_event(&body))
+            has_expired(&ServiceError::from_event(&body))
         };
         assert!(told(401_003));
         assert!(!told(404_001));

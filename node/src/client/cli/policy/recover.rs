@@ -6,7 +6,7 @@ use clap::Args;
 use roost_model::HubName;
 
 use crate::daemon::config::NodeConfig;
-use crate::daemon::owner_socket::{KeyRequest, TIMEOUT};
+use crate::daemon::owner_socket::{KeyRequest, REQUEST_TIMEOUT};
 use crate::output::say;
 
 /// Print the connection string of a hub's owner, or the cluster key; for root on a running node
@@ -35,7 +35,7 @@ impl RecoverArgs {
                 policy: None,
             },
         };
-        say!("{}", request.send(&config.storage.dir, TIMEOUT)??);
+        say!("{}", request.send(&config.storage.dir, REQUEST_TIMEOUT)??);
         Ok(())
     }
 }

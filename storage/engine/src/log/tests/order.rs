@@ -19,7 +19,7 @@ fn entries_can_be_read_before_they_are_durable() {
     assert_eq!(log.last_index(), Some(3));
     assert!(appended.try_recv().is_err());
     drop(held);
-    assert_eq!(appended.recv_timeout(PATIENCE).unwrap(), Ok(()));
+    assert_eq!(appended.recv_timeout(TEST_TIMEOUT).unwrap(), Ok(()));
     assert_eq!(texts(&log, 1..9), ["a", "b", "c"]);
 }
 
@@ -38,7 +38,7 @@ fn entries_appended_over_a_truncated_tail_are_the_only_ones_left() {
         log.append(3, entries(&["C"]), appended);
         assert_eq!(texts(&log, 1..9), ["a", "b", "C"]);
         drop(held);
-        second.recv_timeout(PATIENCE).unwrap().unwrap();
+        second.recv_timeout(TEST_TIMEOUT).unwrap().unwrap();
     }
     let log = open(dir.path()).group(GroupId(1)).unwrap();
     assert_eq!(texts(&log, 1..9), ["a", "b", "C"]);
@@ -69,9 +69,9 @@ fn a_late_completion_does_not_pass_for_the_entry_that_replaced_its_own() {
     let (done, appended) = completion();
     log.append(1, entries(&["new"]), done);
     drop(held);
-    let read = see.recv_timeout(PATIENCE).unwrap().unwrap();
+    let read = see.recv_timeout(TEST_TIMEOUT).unwrap().unwrap();
     assert_eq!(read, [(1, Bytes::from_static(b"new"))]);
-    appended.recv_timeout(PATIENCE).unwrap().unwrap();
+    appended.recv_timeout(TEST_TIMEOUT).unwrap().unwrap();
     assert_eq!(texts(&log, 1..2), ["new"]);
 }
 
@@ -169,7 +169,7 @@ fn a_full_queue_makes_appenders_wait_and_loses_nothing() {
         }
         log
     });
-    assert_eq!(queued.recv_timeout(PATIENCE), Ok(1));
+    assert_eq!(queued.recv_timeout(TEST_TIMEOUT), Ok(1));
     assert!(queued.try_recv().is_err() && !appender.is_finished());
     drop(held);
     let log = appender.join().unwrap();
@@ -191,7 +191,7 @@ fn a_completion_that_panics_takes_no_other_along() {
     let (done, second) = completion();
     log.append(2, entries(&["b"]), done);
     drop(held);
-    assert_eq!(second.recv_timeout(PATIENCE).unwrap(), Ok(()));
+    assert_eq!(second.recv_timeout(TEST_TIMEOUT).unwrap(), Ok(()));
 }
 
 #[test]

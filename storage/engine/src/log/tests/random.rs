@@ -116,7 +116,7 @@ proptest! {
             }
         }
         for result in waiting {
-            prop_assert_eq!(result.recv_timeout(PATIENCE).unwrap(), Ok(()));
+            prop_assert_eq!(result.recv_timeout(TEST_TIMEOUT).unwrap(), Ok(()));
         }
         drop(log);
         model.check(&open())?;

@@ -1,4 +1,4 @@
-//! Begins and ends a node's tenures as the meta state says, and renews their rights with the voters.
+//! Begins and ends a node's leases as the meta state says, and renews their leases with the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,28 +11,28 @@ use roost_model::NodeId;
 use tokio::time::{Instant, timeout};
 
 use super::question::Grants;
-use super::{ADDRESS_RIGHT, RENEWAL, tenure};
+use super::{ADDRESS_RIGHT, RENEWAL_INTERVAL, lease};
 use crate::address_daemon::AddressKeeper;
 use crate::control::bootstrap::announced;
-use crate::local_addresses::Tenure;
+use crate::local_addresses::Lease;
 use crate::replica::confirm::is_majority;
 use crate::shared::{Cluster, Shared};
 
 /// The voters apply a new holder a moment after each other, so it asks again soon...
-const ASK_AGAIN: Duration = Duration::from_millis(10);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// ...for this long.
-const NEW_FOR: Duration = Duration::from_secs(1);
+const INITIAL_RETRY_PERIOD: Duration = Duration::from_secs(1);
 
 impl Cluster {
     /// Lets this node hold addresses of hubs. Call it once, when the node's listeners are up.
-    pub fn hold_addresses(&self, keeper: Arc<dyn AddressKeeper>) {
-        if self.shared.addresses.keeper.set(keeper.clone()).is_ok() {
-            self.shared.spawn(run(self.shared.clone(), keeper));
+    pub fn hold_addresses(&self, daemon: Arc<dyn AddressKeeper>) {
+        if self.shared.addresses.daemon.set(daemon.clone()).is_ok() {
+            self.shared.spawn(run(self.shared.clone(), daemon));
         }
     }
 }
 
-async fn run(shared: Arc<Shared>, keeper: Arc<dyn AddressKeeper>) {
+async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
     let mut meta = shared.meta_state.clone();
     let mut last_begun = Instant::now();
     loop {
@@ -45,24 +45,24 @@ async fn run(shared: Arc<Shared>, keeper: Arc<dyn AddressKeeper>) {
             .connections
             .lock()
             .retain(|ip, _| state.addresses.contains_key(ip));
-        let mut tenures = BTreeMap::new();
+        let mut leases = BTreeMap::new();
         for (ip, epoch) in named {
-            let tenure = match shared.addresses.tenure(ip) {
-                Some(tenure) if tenure.epoch == epoch => tenure,
+            let lease = match shared.addresses.lease(ip) {
+                Some(lease) if lease.epoch == epoch => lease,
                 _ => {
                     last_begun = Instant::now();
-                    tenure::begin(&shared, &keeper, ip, epoch)
+                    lease::begin(&shared, &daemon, ip, epoch)
                 }
             };
-            tenures.insert(ip, tenure);
+            leases.insert(ip, lease);
         }
-        let changed = if tenures.is_empty() {
+        let changed = if leases.is_empty() {
             meta.changed().await
         } else {
-            let is_all_granted = renew(&shared, tenures).await;
-            let pause = match is_all_granted || last_begun.elapsed() > NEW_FOR {
-                true => RENEWAL,
-                false => ASK_AGAIN,
+            let is_all_granted = renew(&shared, leases).await;
+            let pause = match is_all_granted || last_begun.elapsed() > INITIAL_RETRY_PERIOD {
+                true => RENEWAL_INTERVAL,
+                false => INITIAL_RETRY_DELAY,
             };
             timeout(pause, meta.changed()).await.unwrap_or(Ok(()))
         };
@@ -72,8 +72,8 @@ async fn run(shared: Arc<Shared>, keeper: Arc<dyn AddressKeeper>) {
     }
 }
 
-/// Extends each right as soon as a majority has granted it. False if one was not.
-async fn renew(shared: &Shared, mut tenures: BTreeMap<IpAddr, Arc<Tenure>>) -> bool {
+/// Extends each lease as soon as a majority has granted it. False if one was not.
+async fn renew(shared: &Shared, mut leases: BTreeMap<IpAddr, Arc<Lease>>) -> bool {
     let until = shared.time.uptime() + ADDRESS_RIGHT;
     let (membership, voters) = shared.meta_membership();
     let all: BTreeSet<u64> = voters.iter().flatten().copied().collect();
@@ -84,18 +84,17 @@ async fn renew(shared: &Shared, mut tenures: BTreeMap<IpAddr, Arc<Tenure>>) -> b
         voters,
         yes: BTreeMap::new(),
     };
-    while !tenures.is_empty()
+    while !leases.is_empty()
         && let Some((voter, grants)) = answers.next().await
     {
         if let Some(grants) = grants {
             tally.count(voter, grants);
         }
-        for (_, tenure) in tenures.extract_if(.., |ip, tenure| tally.is_granted(*ip, tenure.epoch))
-        {
-            tenure.right.send_replace(until);
+        for (_, lease) in leases.extract_if(.., |ip, lease| tally.is_granted(*ip, lease.epoch)) {
+            lease.expiry.send_replace(until);
         }
     }
-    tenures.is_empty()
+    leases.is_empty()
 }
 
 /// The voters' answers to one question.

@@ -1,0 +1,122 @@
+//! Warns of skewed clocks, neither too soon nor too often.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use humantime_serde::re::humantime::format_duration;
+use roost_model::NodeId;
+
+/// Milliseconds by which a clock may be off without a warning. A leap second does not reach it.
+const TOLERATED_SKEW_MS: u64 = 1_000;
+/// A larger skew is logged as an error: other systems refuse tokens at this offset.
+const SERIOUS_SKEW_MS: u64 = 10_000;
+/// The first warning is logged once a clock has been skewed for so long, ...
+const WARNING_DELAY: Duration = Duration::from_secs(30);
+/// ... and is repeated at this interval.
+const WARNING_REPEAT_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The clocks that are off.
+#[derive(Debug, Default)]
+pub(super) struct ClockSkewWarnings {
+    off: BTreeMap<NodeId, Skew>,
+}
+
+#[derive(Debug)]
+struct Skew {
+    since: Duration,
+    warned_at: Option<Duration>,
+}
+
+/// A log message about a clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Warning {
+    Skewed,
+    Recovered,
+}
+
+// === impl ClockSkewWarnings ===
+
+impl ClockSkewWarnings {
+    /// Records each node's clock offset and logs the warnings that are due.
+    pub(super) fn observe(&mut self, offsets: &BTreeMap<NodeId, i64>, now: Duration) {
+        self.off.retain(|node, _| offsets.contains_key(node));
+        for (node, offset) in offsets {
+            match self.next_warning(*node, *offset, now) {
+                Some(Warning::Skewed) => warn(*node, *offset),
+                Some(Warning::Recovered) => {
+                    tracing::info!(%node, "the node's clock is right again")
+                }
+                None => {}
+            }
+        }
+    }
+
+    fn next_warning(&mut self, node: NodeId, offset: i64, now: Duration) -> Option<Warning> {
+        if offset.unsigned_abs() <= TOLERATED_SKEW_MS {
+            let over = self.off.remove(&node)?;
+            return over.warned_at.map(|_| Warning::Recovered);
+        }
+        let skew = self.off.entry(node).or_insert(Skew {
+            since: now,
+            warned_at: None,
+        });
+        let due = match skew.warned_at {
+            None => skew.since + WARNING_DELAY,
+            Some(told) => told + WARNING_REPEAT_INTERVAL,
+        };
+        (now >= due).then(|| {
+            skew.warned_at = Some(now);
+            Warning::Skewed
+        })
+    }
+}
+
+fn warn(node: NodeId, offset: i64) {
+    let by = distance(offset);
+    const ADVICE: &str = "nothing is dated by it; look at its NTP";
+    match offset.unsigned_abs() > SERIOUS_SKEW_MS {
+        true => tracing::error!("the clock of node {node} is {by} the cluster's time: {ADVICE}"),
+        false => tracing::warn!("the clock of node {node} is {by} the cluster's time: {ADVICE}"),
+    }
+}
+
+/// `2days ahead of`, `3s behind`.
+fn distance(offset: i64) -> String {
+    let direction = if offset > 0 { "ahead of" } else { "behind" };
+    format!("{} {direction}", amount(offset))
+}
+
+/// How far that is, without fractions of a second.
+pub(crate) fn amount(offset: i64) -> String {
+    let seconds = Duration::from_secs(offset.unsigned_abs() / 1000);
+    format_duration(seconds).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_is_reported_after_a_while_and_then_every_ten_minutes() {
+        let mut warnings = ClockSkewWarnings::default();
+        let mut said =
+            |offset, at| warnings.next_warning(NodeId(3), offset, Duration::from_secs(at));
+        assert_eq!(said(900, 0), None);
+        assert_eq!(said(-172_800_000, 5), None);
+        assert_eq!(said(-172_800_000, 34), None);
+        assert_eq!(said(-172_800_000, 35), Some(Warning::Skewed));
+        assert_eq!(said(-172_800_000, 634), None);
+        assert_eq!(said(-172_800_000, 635), Some(Warning::Skewed));
+        assert_eq!(said(3, 640), Some(Warning::Recovered));
+        assert_eq!(said(3, 641), None);
+        // Too short for a warning, also when it is over.
+        assert_eq!(said(5_000, 700), None);
+        assert_eq!(said(0, 710), None);
+    }
+
+    #[test]
+    fn distances_read_well() {
+        assert_eq!(distance(172_800_400), "2days ahead of");
+        assert_eq!(distance(-3_020), "3s behind");
+    }
+}
