@@ -26,6 +26,7 @@ const FLOORS: &[(&str, u8)] = &[
     ("roost-model", 0),
     ("roost-engine", 1),
     ("roost-partition", 2),
+    ("roost-files", 2),
     ("roost-cluster", 3),
     ("roost-actors", 4),
     ("roost-edge", 5),

@@ -1,0 +1,171 @@
+//! Finds, reads and stores the blocks and manifests of an upload, and sets damaged ones aside.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{self, Write};
+use std::ops::Range;
+
+use roost_model::PartitionId;
+use roost_model::file::FileContent;
+
+use super::{Chunks, Disk, block_file, folders, names, shard_of};
+use crate::block::{BlockRef, UploadKey};
+use crate::error::Refusal;
+use crate::manifest::Manifest;
+use crate::metrics;
+
+impl Disk {
+    /// The manifest of a content. A damaged one is deleted.
+    pub(crate) fn manifest(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+    ) -> Result<Manifest, Refusal> {
+        let key = UploadKey::new(partition, content.upload);
+        let folder = self.upload_folder(key);
+        let path = folder.join(names::manifest(&content.manifest));
+        let Some(bytes) = folders::optional(fs::read(&path))? else {
+            let blocks = folders::names(&folder)?.into_iter();
+            let singles = blocks.filter_map(|name| names::parse_block(&name, content.size));
+            let candidates = singles.map(|block| vec![block]).chain([Vec::new()]);
+            let found = candidates
+                .map(Manifest::new)
+                .find(|manifest| manifest.describes(content));
+            return found.ok_or(Refusal::Missing);
+        };
+        match Manifest::decode(bytes) {
+            Some(manifest) if manifest.describes(content) => Ok(manifest),
+            Some(manifest) if *manifest.digest() == content.manifest => Err(Refusal::Missing),
+            _ => {
+                metrics::damage_found();
+                tracing::warn!(file = %path.display(), "deleted a damaged manifest of an uploaded file");
+                self.shard(shard_of(key)).lock().delete(&path)?;
+                Err(Refusal::Damaged)
+            }
+        }
+    }
+
+    /// The blocks of a manifest that are absent or have the wrong length, each once.
+    pub(crate) fn missing(&self, key: UploadKey, manifest: &Manifest) -> io::Result<Vec<BlockRef>> {
+        let folder = self.upload_folder(key);
+        let mut missing = Vec::new();
+        for block in manifest.blocks().iter().collect::<BTreeSet<_>>() {
+            let length = folders::length(&folder.join(names::block(block)))?;
+            if length != Some(block_file::file_length(block.size)) {
+                missing.push(block.clone());
+            }
+        }
+        Ok(missing)
+    }
+
+    pub(crate) fn holds(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+    ) -> Result<bool, Refusal> {
+        let key = UploadKey::new(partition, content.upload);
+        match self.manifest(partition, content) {
+            Ok(manifest) => Ok(self.missing(key, &manifest)?.is_empty()),
+            Err(Refusal::Missing | Refusal::Damaged) => Ok(false),
+            Err(other) => Err(other),
+        }
+    }
+
+    /// Checked chunks of a block. A damaged block is set aside.
+    pub(crate) fn read(
+        &self,
+        key: UploadKey,
+        block: &BlockRef,
+        indexes: Range<u64>,
+    ) -> Result<Chunks, Refusal> {
+        let path = self.upload_folder(key).join(names::block(block));
+        let read = block_file::read(&path, block, indexes);
+        match &read {
+            Ok(read) => metrics::read(
+                read.chunks
+                    .iter()
+                    .map(|chunk| chunk.data().len() as u64)
+                    .sum(),
+            ),
+            Err(Refusal::Damaged) => self.quarantine(key, block)?,
+            Err(_) => {}
+        }
+        read
+    }
+
+    /// Renames a damaged block, so that it counts as absent.
+    pub(crate) fn quarantine(&self, key: UploadKey, block: &BlockRef) -> io::Result<()> {
+        let folder = self.upload_folder(key);
+        let path = folder.join(names::block(block));
+        let shard = self.shard(shard_of(key));
+        let mut shard = shard.lock();
+        shard.ledgers.remove(key.upload);
+        shard.bytes = None;
+        if folders::optional(fs::rename(&path, folder.join(names::damaged(block))))?.is_some() {
+            metrics::damage_found();
+            tracing::warn!(file = %path.display(), "found a damaged block of an uploaded file; it is fetched from another replica");
+        }
+        Ok(())
+    }
+
+    /// The newest block of each id of an upload, with its stamp.
+    pub(crate) fn newest_blocks(&self, key: UploadKey) -> Result<Vec<(u64, BlockRef)>, Refusal> {
+        let mut newest = BTreeMap::new();
+        for (name, metadata) in folders::entries(&self.upload_folder(key))? {
+            let Some(block) = names::parse_block(&name, block_file::data_size(metadata.len()))
+            else {
+                continue;
+            };
+            let version = match self.read(key, &block, 0..0) {
+                Ok(read) => Some((read.stamp, block.clone())),
+                Err(Refusal::Missing | Refusal::Damaged) => None,
+                Err(other) => return Err(other),
+            };
+            let known: &mut Option<_> = newest.entry(block.id).or_default();
+            *known = version.max(known.take());
+        }
+        Ok(newest.into_values().flatten().collect())
+    }
+
+    /// Whether the upload may store this manifest.
+    pub(crate) fn has_room_for(&self, key: UploadKey, manifest: &Manifest) -> io::Result<bool> {
+        let folder = self.upload_folder(key);
+        if !manifest.needs_file() || folder.join(names::manifest(manifest.digest())).exists() {
+            return Ok(true);
+        }
+        let shard = self.shard(shard_of(key));
+        let mut shard = shard.lock();
+        Ok(shard
+            .ledgers
+            .load(key.upload, &folder)?
+            .has_room_for_manifest())
+    }
+
+    /// Stores a manifest, and makes it durable together with the names of its blocks.
+    pub(crate) fn store_manifest(
+        &self,
+        key: UploadKey,
+        manifest: &Manifest,
+    ) -> Result<(), Refusal> {
+        if manifest.blocks().is_empty() {
+            return Ok(());
+        }
+        let (folder, name) = (self.upload_folder(key), names::manifest(manifest.digest()));
+        let shard = self.shard(shard_of(key));
+        let mut is_new = false;
+        // The reserve of free bytes is not checked: the blocks are here, and are useless without their list.
+        if manifest.needs_file() {
+            let (temporary, mut file) = self.create_temporary()?;
+            file.write_all(manifest.bytes())?;
+            self.sync_file(&file)?;
+            is_new = shard.lock().publish(temporary, &folder, &name)?;
+        }
+        if let Some(ledger) = shard.lock().ledgers.cached(key.upload) {
+            ledger.mark_listed();
+            if is_new {
+                ledger.add_manifest(manifest.bytes().len() as u64);
+            }
+        }
+        Ok(self.sync_folders(key)?)
+    }
+}

@@ -1,0 +1,53 @@
+//! The names of the files in an upload's folder.
+
+use std::fmt::Write;
+
+use crate::block::{BlockId, BlockRef, Digest};
+
+const BLOCK_SUFFIX: &str = ".block";
+const MANIFEST_SUFFIX: &str = ".manifest";
+
+pub(super) fn block(block: &BlockRef) -> String {
+    format!(
+        "{}-{}{BLOCK_SUFFIX}",
+        hex(&block.digest),
+        hex(block.id.as_bytes())
+    )
+}
+
+/// The name under which a damaged block waits for its repair. Its intact chunks may be the last ones.
+pub(super) fn damaged(block: &BlockRef) -> String {
+    format!("{}.damaged", self::block(block))
+}
+
+pub(super) fn manifest(digest: &Digest) -> String {
+    format!("{}{MANIFEST_SUFFIX}", hex(digest))
+}
+
+pub(super) fn is_manifest(name: &str) -> bool {
+    name.ends_with(MANIFEST_SUFFIX)
+}
+
+/// The block that a file of this name holds, if it has `size` bytes of data.
+pub(super) fn parse_block(name: &str, size: u64) -> Option<BlockRef> {
+    let (digest, id) = name.strip_suffix(BLOCK_SUFFIX)?.split_once('-')?;
+    Some(BlockRef {
+        id: BlockId::stored(unhex(id)?)?,
+        digest: unhex(digest)?.try_into().ok()?,
+        size,
+    })
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+fn unhex(text: &str) -> Option<Vec<u8>> {
+    (0..text.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
+        .collect()
+}

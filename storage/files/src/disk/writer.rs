@@ -1,0 +1,185 @@
+//! Writes one block, in steps between which it holds no file open.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::{Disk, Temporary, block_file, names, shard_of};
+use crate::block::{BlockId, BlockRef, UploadKey};
+use crate::chunk::{CHUNK_BYTES, Chunk};
+use crate::error::Refusal;
+use crate::metrics;
+
+/// Every step is synced while all blocks together have this many times `sync_bytes` unsynced.
+const UNSYNCED_STEPS: u64 = 8;
+
+/// A block that is being written. Dropping it leaves nothing behind.
+pub(crate) struct BlockWriter {
+    key: UploadKey,
+    id: BlockId,
+    /// The limit, and this block's part of the upload's unfinished bytes.
+    quota: Option<(u64, Share)>,
+    file: Option<Temporary>,
+    size: u64,
+    unsynced: Share,
+}
+
+/// The limit of a client's write. Repairs and imports have none.
+pub(crate) struct Quota {
+    pub(crate) max_bytes: u64,
+    /// The bytes of the upload's unfinished blocks.
+    pub(crate) in_flight: Arc<AtomicU64>,
+}
+
+/// A part of a shared sum, which is taken back on drop.
+struct Share {
+    sum: Arc<AtomicU64>,
+    part: u64,
+}
+
+// === impl BlockWriter ===
+
+impl BlockWriter {
+    pub(crate) fn new(
+        disk: &Disk,
+        key: UploadKey,
+        id: BlockId,
+        quota: Option<Quota>,
+    ) -> BlockWriter {
+        BlockWriter {
+            key,
+            id,
+            quota: quota.map(|quota| (quota.max_bytes, Share::new(quota.in_flight))),
+            file: None,
+            size: 0,
+            unsynced: Share::new(disk.unsynced.clone()),
+        }
+    }
+
+    pub(crate) fn unsynced_bytes(&self) -> u64 {
+        self.unsynced.part
+    }
+
+    pub(crate) fn needs_sync(&self, disk: &Disk) -> bool {
+        let is_full_step = self.size.is_multiple_of(CHUNK_BYTES as u64);
+        let is_backlog = self.unsynced.total() >= disk.sync_bytes.saturating_mul(UNSYNCED_STEPS);
+        // A short chunk is the last one, and the sync of `finish` follows it.
+        is_full_step && (self.unsynced.part >= disk.sync_bytes || is_backlog)
+    }
+
+    pub(crate) fn append(&mut self, disk: &Disk, chunks: &[Chunk]) -> Result<(), Refusal> {
+        let bytes: u64 = chunks.iter().map(|chunk| chunk.data().len() as u64).sum();
+        disk.check_room(bytes)?;
+        if let Some((max_bytes, in_flight)) = &mut self.quota {
+            in_flight.add(bytes);
+            let shard = disk.shard(shard_of(self.key));
+            let mut shard = shard.lock();
+            let ledger = shard
+                .ledgers
+                .load(self.key.upload, &disk.upload_folder(self.key))?;
+            ledger.check_block(&self.id, self.size + bytes, in_flight.total(), *max_bytes)?;
+        }
+        let file = self.open(disk)?;
+        for chunk in chunks {
+            if !self.size.is_multiple_of(CHUNK_BYTES as u64) {
+                return Err(Refusal::failed(
+                    "a chunk follows the last chunk of its block",
+                ));
+            }
+            file.write_all_at(chunk.stored(), block_file::file_length(self.size))?;
+            self.size += chunk.data().len() as u64;
+        }
+        self.unsynced.add(bytes);
+        metrics::written(bytes);
+        Ok(())
+    }
+
+    pub(crate) fn sync(&mut self, disk: &Disk) -> io::Result<()> {
+        disk.sync_file(&self.open(disk)?)?;
+        self.unsynced.clear();
+        Ok(())
+    }
+
+    /// Makes the block durable under its name.
+    pub(crate) fn finish(
+        mut self,
+        disk: &Disk,
+        block: &BlockRef,
+        stamp: u64,
+    ) -> Result<(), Refusal> {
+        if (&block.id, block.size) != (&self.id, self.size) {
+            return Err(Refusal::failed(
+                "a block differs from its stated id or size",
+            ));
+        }
+        if self.file.is_none() {
+            disk.check_room(0)?;
+        }
+        let file = self.open(disk)?;
+        file.write_all_at(&block_file::header(block, stamp), 0)?;
+        disk.sync_file(&file)?;
+        self.unsynced.clear();
+        drop(file);
+        self.publish(disk, block, stamp)?;
+        Ok(disk.sync_folders(self.key)?)
+    }
+
+    fn publish(&mut self, disk: &Disk, block: &BlockRef, stamp: u64) -> Result<(), Refusal> {
+        let (folder, name) = (disk.upload_folder(self.key), names::block(block));
+        let shard = disk.shard(shard_of(self.key));
+        let mut shard = shard.lock();
+        let ledger = shard.ledgers.load(self.key.upload, &folder)?;
+        if let Some((max_bytes, _in_flight)) = self.quota.take() {
+            ledger.check_block(&self.id, self.size, self.size, max_bytes)?;
+        }
+        // The same bytes may have been sent again meanwhile. Their stamp must not go back.
+        let existing = block_file::read(&folder.join(&name), block, 0..0);
+        let is_superseded = existing.is_ok_and(|existing| existing.stamp > stamp);
+        if !is_superseded && let Some(file) = self.file.take() {
+            let is_new = shard.publish(file, &folder, &name)?;
+            if let Some(ledger) = shard.ledgers.cached(self.key.upload) {
+                ledger.add_block(block, is_new);
+            }
+        }
+        Ok(shard.delete(&folder.join(names::damaged(block)))?)
+    }
+
+    fn open(&mut self, disk: &Disk) -> io::Result<File> {
+        if let Some(temporary) = &self.file {
+            return File::options().write(true).open(temporary.path());
+        }
+        let (temporary, file) = disk.create_temporary()?;
+        self.file = Some(temporary);
+        Ok(file)
+    }
+}
+
+// === impl Share ===
+
+impl Share {
+    fn new(sum: Arc<AtomicU64>) -> Share {
+        Share { sum, part: 0 }
+    }
+
+    fn add(&mut self, bytes: u64) {
+        self.sum.fetch_add(bytes, Ordering::Relaxed);
+        self.part += bytes;
+    }
+
+    fn total(&self) -> u64 {
+        self.sum.load(Ordering::Relaxed)
+    }
+
+    fn clear(&mut self) {
+        self.sum
+            .fetch_sub(std::mem::take(&mut self.part), Ordering::Relaxed);
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}

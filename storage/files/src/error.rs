@@ -1,0 +1,151 @@
+//! Why a write, a list or a read fails.
+
+use std::io;
+
+use roost_model::NodeId;
+use thiserror::Error;
+
+use crate::block::{BlockId, MAX_LIST_BLOCKS};
+
+/// Why bytes were not stored on a majority.
+#[derive(Debug, Error)]
+pub enum WriteError {
+    /// The body, the list or the upload as a whole exceeds its limit.
+    #[error("the upload is too large: it must not exceed {max_bytes} bytes")]
+    TooLarge { max_bytes: u64 },
+    /// The upload has too many blocks or lists.
+    #[error("the upload has too many blocks or block lists: start a new upload")]
+    TooManyBlocks,
+    /// The body is not what [`Expect::md5`](crate::Expect::md5) says.
+    #[error("the MD5 of the body differs from the one that the request states")]
+    Md5Mismatch { computed: [u8; 16] },
+    /// The body failed, was silent for too long (`TimedOut`), or is no valid export (`InvalidData`).
+    #[error("cannot read the body: {0}")]
+    Body(io::Error),
+    /// There is no majority without a replica that lacks room.
+    #[error("no majority of the replicas has room: the disk of node {node} is nearly full")]
+    DiskFull { node: NodeId },
+    /// No majority is reachable. The text gives each failed replica's reason. A retry may succeed.
+    #[error("no majority of the replicas is reachable: {0}")]
+    NoMajority(String),
+    /// The write waited too long for its turn. A retry may succeed.
+    #[error("too many uploads are being written at once: try again later")]
+    Busy,
+}
+
+/// Why a block list did not become a content.
+#[derive(Debug, Error)]
+pub enum ListError {
+    /// No replica has a block with this id.
+    #[error("unknown block \"{0}\": a list must name only blocks that were uploaded")]
+    UnknownBlock(BlockId),
+    /// The list is longer than [`MAX_LIST_BLOCKS`].
+    #[error("the list has {0} blocks: it must have at most {MAX_LIST_BLOCKS}")]
+    TooLong(usize),
+    /// The content is too large, or cannot be stored on a majority.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}
+
+/// Why a content cannot be read or repaired.
+#[derive(Debug, Error)]
+pub enum ReadError {
+    /// The range does not lie within the content.
+    #[error("invalid range {start}..{end}: must lie within the file's {size} bytes")]
+    InvalidRange { start: u64, end: u64, size: u64 },
+    /// Every replica answered, and none has the bytes: they were removed or are lost.
+    #[error("no replica has the file's bytes")]
+    Missing,
+    /// No reachable replica has the bytes. The text gives the reasons of the others. A retry may succeed.
+    #[error("no reachable replica has the file's bytes: {0}")]
+    Unavailable(String),
+    /// This node lacks the room for a repair.
+    #[error("cannot store the file: this node's disk is nearly full")]
+    DiskFull,
+    /// This node's disk failed.
+    #[error("cannot access the file on this node's disk: {0}")]
+    Disk(String),
+}
+
+impl From<ReadError> for io::Error {
+    fn from(error: ReadError) -> io::Error {
+        let kind = match error {
+            ReadError::InvalidRange { .. } => io::ErrorKind::InvalidInput,
+            ReadError::Missing => io::ErrorKind::NotFound,
+            ReadError::DiskFull => io::ErrorKind::StorageFull,
+            ReadError::Unavailable(_) | ReadError::Disk(_) => io::ErrorKind::Other,
+        };
+        io::Error::new(kind, error)
+    }
+}
+
+/// Why one replica did not do what it was asked. Part of the protocol: variants are only appended.
+#[derive(Debug, Clone, PartialEq, Eq, Error, bincode::Encode, bincode::Decode)]
+pub(crate) enum Refusal {
+    #[error("it does not have the bytes")]
+    Missing,
+    #[error("its copy was damaged")]
+    Damaged,
+    #[error("the upload exceeds {max_bytes} bytes")]
+    TooLarge { max_bytes: u64 },
+    #[error("the upload has too many blocks or lists")]
+    TooManyBlocks,
+    #[error("its disk is nearly full")]
+    DiskFull,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl Refusal {
+    pub(crate) fn failed(reason: &str) -> Refusal {
+        Refusal::Failed(reason.to_owned())
+    }
+
+    pub(crate) fn timed_out() -> Refusal {
+        Refusal::failed("it did not answer in time")
+    }
+
+    pub(crate) fn unexpected() -> Refusal {
+        Refusal::failed("it sent an unexpected message")
+    }
+}
+
+impl From<io::Error> for Refusal {
+    fn from(error: io::Error) -> Refusal {
+        match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Refusal::DiskFull,
+            _ => Refusal::Failed(error.to_string()),
+        }
+    }
+}
+
+/// A refusal of this node's own disk.
+impl From<Refusal> for ReadError {
+    fn from(refusal: Refusal) -> ReadError {
+        match refusal {
+            Refusal::DiskFull => ReadError::DiskFull,
+            other => ReadError::Disk(other.to_string()),
+        }
+    }
+}
+
+impl From<ReadError> for Refusal {
+    fn from(error: ReadError) -> Refusal {
+        match error {
+            ReadError::DiskFull => Refusal::DiskFull,
+            other => Refusal::Failed(other.to_string()),
+        }
+    }
+}
+
+/// `node 2: reason; node 3: reason`.
+pub(crate) fn list_refusals(refusals: &[(NodeId, Refusal)]) -> String {
+    if refusals.is_empty() {
+        return "the partition's replicas are not known yet".to_owned();
+    }
+    let reasons: Vec<String> = refusals
+        .iter()
+        .map(|(node, refusal)| format!("node {node}: {refusal}"))
+        .collect();
+    reasons.join("; ")
+}

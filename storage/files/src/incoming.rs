@@ -1,0 +1,94 @@
+//! A block on its way to this node's disk, written on blocking threads and synced in small steps.
+
+use std::sync::Arc;
+
+use crate::block::{BlockId, BlockRef, UploadKey};
+use crate::chunk::Chunk;
+use crate::disk::{BlockWriter, Disk, Quota};
+use crate::error::Refusal;
+use crate::shared::Shared;
+
+/// A sync of more bytes waits for its turn among the large ones.
+const LARGE_SYNC_BYTES: u64 = 256 * 1024;
+
+/// Dropping it deletes what was written.
+pub(crate) struct Incoming {
+    shared: Arc<Shared>,
+    /// Absent while a blocking thread has it, and after a failure.
+    writer: Option<BlockWriter>,
+}
+
+impl Incoming {
+    pub(crate) fn new(
+        shared: &Arc<Shared>,
+        key: UploadKey,
+        id: BlockId,
+        quota: Option<Quota>,
+    ) -> Incoming {
+        Incoming {
+            writer: Some(BlockWriter::new(&shared.disk, key, id, quota)),
+            shared: shared.clone(),
+        }
+    }
+
+    pub(crate) async fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), Refusal> {
+        let mut writer = self.take_writer()?;
+        let append = move |disk: &Disk| writer.append(disk, &chunks).map(|()| writer);
+        self.writer = Some(self.shared.on_disk(append).await?);
+        if self
+            .writer
+            .as_ref()
+            .is_some_and(|writer| writer.needs_sync(&self.shared.disk))
+        {
+            let sync = |mut writer: BlockWriter, disk: &Disk| {
+                writer.sync(disk)?;
+                Ok(writer)
+            };
+            self.writer = Some(self.paced(sync).await?);
+        }
+        Ok(())
+    }
+
+    /// Makes the block durable under its name.
+    pub(crate) async fn finish(mut self, block: BlockRef, stamp: u64) -> Result<(), Refusal> {
+        self.paced(move |writer, disk| writer.finish(disk, &block, stamp))
+            .await
+    }
+
+    /// Runs an operation that syncs the block.
+    async fn paced<T: Send + 'static>(
+        &mut self,
+        operation: impl FnOnce(BlockWriter, &Disk) -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let shared = self.shared.clone();
+        let unsynced = self.writer.as_ref().map_or(0, BlockWriter::unsynced_bytes);
+        let _turn = match unsynced > LARGE_SYNC_BYTES {
+            true => shared.large_syncs.acquire().await.ok(),
+            false => None,
+        };
+        let writer = self.take_writer()?;
+        shared.on_disk(move |disk| operation(writer, disk)).await
+    }
+
+    fn take_writer(&mut self) -> Result<BlockWriter, Refusal> {
+        self.writer
+            .take()
+            .ok_or_else(|| Refusal::failed("an earlier write of the block failed"))
+    }
+}
+
+impl Drop for Incoming {
+    fn drop(&mut self) {
+        // Deleting a large file takes too long for the runtime's own threads.
+        if let Some(writer) = self.writer.take() {
+            let shared = self.shared.clone();
+            self.shared.runtime.spawn(async move {
+                let delete = move |_: &Disk| {
+                    drop(writer);
+                    Ok::<(), Refusal>(())
+                };
+                shared.on_disk(delete).await
+            });
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! What the store needs of the cluster: who holds a partition, and a way to talk to them.
+
+use std::collections::BTreeSet;
+use std::pin::Pin;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{Sink, SinkExt, Stream, StreamExt};
+use roost_model::{NodeId, PartitionId};
+
+/// No message on a [`Pipe`] is longer.
+pub const MAX_MESSAGE_BYTES: usize = 256 * 1024;
+
+/// The nodes of one hub, as this node sees them now.
+pub trait Peers: Send + Sync + 'static {
+    /// This node.
+    fn me(&self) -> NodeId;
+
+    /// The nodes that hold a partition.
+    fn replicas(&self, partition: PartitionId) -> Replicas;
+
+    /// A pipe whose other end is handed to [`FileStore::serve`](crate::FileStore::serve) of the same hub on `node`.
+    /// It is never asked for this node itself. The store limits the time that it waits.
+    fn open(&self, node: NodeId) -> BoxFuture<'static, io::Result<Pipe>>;
+}
+
+/// The nodes that hold a partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Replicas {
+    /// A write needs a majority of each of these sets. There are two during a move. Without any, writes fail.
+    pub voters: Vec<Vec<NodeId>>,
+    /// The nodes that may hold something, for reads and repair. They are asked in this order, after the voters.
+    pub all: Vec<NodeId>,
+}
+
+/// Ordered messages in both directions, with back-pressure.
+///
+/// Dropping a pipe must end the other side's receiver, with or without an error. Messages that are still under way may
+/// be lost then: the store drops a pipe only after the last answer, or to abort.
+pub struct Pipe {
+    pub(crate) sender: Sender,
+    pub(crate) receiver: Receiver,
+}
+
+pub(crate) type Sender = Pin<Box<dyn Sink<Bytes, Error = io::Error> + Send>>;
+pub(crate) type Receiver = BoxStream<'static, io::Result<Bytes>>;
+
+// === impl Replicas ===
+
+impl Replicas {
+    /// The voters of all sets, each once.
+    pub(crate) fn all_voters(&self) -> Vec<NodeId> {
+        distinct(self.voters.iter().flatten())
+    }
+
+    /// The voters and then all other holders, each once.
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+        distinct(self.voters.iter().flatten().chain(&self.all))
+    }
+
+    /// Whether the nodes that satisfy `counts` are a majority of every set.
+    pub(crate) fn is_quorum(&self, counts: impl Fn(NodeId) -> bool) -> bool {
+        let has_majority =
+            |set: &Vec<NodeId>| set.iter().filter(|&&node| counts(node)).count() > set.len() / 2;
+        !self.voters.is_empty() && self.voters.iter().all(has_majority)
+    }
+}
+
+fn distinct<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> Vec<NodeId> {
+    let mut seen = BTreeSet::new();
+    nodes.copied().filter(|&node| seen.insert(node)).collect()
+}
+
+// === impl Pipe ===
+
+impl Pipe {
+    /// A pipe from its halves. `futures::sink::unfold` and `futures::stream::unfold` make them from async functions.
+    pub fn new(
+        sender: impl Sink<Bytes, Error = io::Error> + Send + 'static,
+        receiver: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+    ) -> Pipe {
+        Pipe {
+            sender: Box::pin(sender),
+            receiver: receiver.fuse().boxed(),
+        }
+    }
+
+    /// The two ends of a pipe in memory, which holds about `capacity` messages in each direction.
+    pub(crate) fn pair(capacity: usize) -> (Pipe, Pipe) {
+        let (left_sender, right_receiver) = futures::channel::mpsc::channel(capacity);
+        let (right_sender, left_receiver) = futures::channel::mpsc::channel(capacity);
+        let broken = |_| io::Error::from(io::ErrorKind::BrokenPipe);
+        (
+            Pipe::new(left_sender.sink_map_err(broken), left_receiver.map(Ok)),
+            Pipe::new(right_sender.sink_map_err(broken), right_receiver.map(Ok)),
+        )
+    }
+}
+
+impl fmt::Debug for Pipe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pipe").finish_non_exhaustive()
+    }
+}

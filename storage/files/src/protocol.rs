@@ -1,0 +1,154 @@
+//! The messages between stores. A pipe carries one request and its answer.
+//!
+//! ```text
+//! Write, chunk…, End  ─►   ◄─ Written…, Done          Inventory ─►   ◄─ Working…, Blocks
+//! Seal                ─►   ◄─ Working…, Done          Manifest  ─►   ◄─ Manifest
+//! Read                ─►   ◄─ Chunks, chunk…          Holds     ─►   ◄─ Holds
+//! ```
+//!
+//! `Refused` may replace any answer. A message is `[version][kind][payload]`: a chunk, or a part of an encoded request
+//! or reply. The side that asked closes the pipe. Variants are only appended.
+
+use std::ops::Range;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use futures::{SinkExt, StreamExt};
+use roost_model::file::FileContent;
+use roost_model::{PartitionId, codec};
+
+use crate::block::{BlockId, BlockRef, UploadKey};
+use crate::chunk::Chunk;
+use crate::error::Refusal;
+use crate::peers::{MAX_MESSAGE_BYTES, Receiver, Sender};
+
+const VERSION: u8 = 1;
+/// The kind of the last or only part of a value. Chunks have the kind 0.
+const LAST_PART: u8 = 1;
+/// The kind of a part that more parts follow.
+const PART: u8 = 2;
+/// The longest encoded value. The inventory of an upload with the most blocks takes 12 MB.
+const MAX_VALUE_BYTES: usize = 32 << 20;
+/// The most chunks of one `Read`.
+pub(crate) const MAX_READ_CHUNKS: u64 = 16;
+
+#[derive(Debug, Encode, Decode)]
+pub(crate) enum Request {
+    /// Store the block whose chunks follow.
+    Write {
+        key: UploadKey,
+        id: BlockId,
+        stamp: u64,
+        max_bytes: Option<u64>,
+    },
+    /// The chunks of a `Write` are complete, and are this block.
+    End(BlockRef),
+    /// Name the newest block of each id.
+    Inventory(UploadKey),
+    /// Store this manifest, after fetching those of its blocks that are missing.
+    Seal {
+        key: UploadKey,
+        manifest: Vec<u8>,
+    },
+    Manifest(PartitionId, FileContent),
+    Holds(PartitionId, FileContent),
+    Read {
+        key: UploadKey,
+        block: BlockRef,
+        indexes: Range<u64>,
+    },
+}
+
+#[derive(Debug, Encode, Decode)]
+pub(crate) enum Reply {
+    Refused(Refusal),
+    /// The block or the manifest is durable.
+    Done,
+    /// The answer takes longer, and the replica is alive.
+    Working,
+    /// This many more chunks have left the replica's memory.
+    Written(u32),
+    /// Blocks with their stamps.
+    Blocks(Vec<(u64, BlockRef)>),
+    Manifest(Vec<u8>),
+    Holds(bool),
+    /// The requested chunks follow.
+    Chunks {
+        stamp: u64,
+    },
+}
+
+/// The messages that carry a value.
+pub(crate) fn encode(value: &impl Encode) -> Vec<Bytes> {
+    let encoded = codec::encode(VERSION, value);
+    let parts = encoded.chunks(MAX_MESSAGE_BYTES - 2);
+    let count = parts.len();
+    let message = |(index, part): (usize, &[u8])| {
+        let kind = if index + 1 == count { LAST_PART } else { PART };
+        Bytes::from([&[VERSION, kind], part].concat())
+    };
+    parts.enumerate().map(message).collect()
+}
+
+pub(crate) async fn send_messages(sender: &mut Sender, messages: &[Bytes]) -> Result<(), Refusal> {
+    for message in messages {
+        sender.send(message.clone()).await.map_err(broken)?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn send_reply(sender: &mut Sender, reply: Reply) -> Result<(), Refusal> {
+    let messages = encode(&reply);
+    drop(reply);
+    send_messages(sender, &messages).await
+}
+
+/// The next message. Cancelling the call loses nothing.
+pub(crate) async fn receive_message(receiver: &mut Receiver) -> Result<Bytes, Refusal> {
+    let message = receiver.next().await;
+    message
+        .ok_or_else(|| Refusal::failed("it closed the stream"))?
+        .map_err(broken)
+}
+
+pub(crate) async fn receive_chunk(receiver: &mut Receiver) -> Result<Chunk, Refusal> {
+    Chunk::from_message(receive_message(receiver).await?).ok_or_else(Refusal::unexpected)
+}
+
+/// The next reply, with `Refused` as an error.
+pub(crate) async fn receive_reply(receiver: &mut Receiver) -> Result<Reply, Refusal> {
+    let first = receive_message(receiver).await?;
+    match receive_value(first, receiver).await? {
+        Reply::Refused(refusal) => Err(refusal),
+        reply => Ok(reply),
+    }
+}
+
+/// The value that begins with the message `first`.
+pub(crate) async fn receive_value<T: Decode<()>>(
+    first: Bytes,
+    receiver: &mut Receiver,
+) -> Result<T, Refusal> {
+    let (mut message, mut encoded) = (first, Vec::new());
+    loop {
+        let [VERSION, kind @ (PART | LAST_PART), ref part @ ..] = message[..] else {
+            return Err(Refusal::failed("a message has an unknown version or kind"));
+        };
+        encoded.extend_from_slice(part);
+        if kind == LAST_PART {
+            let decoded = codec::decode(VERSION, &encoded);
+            return decoded
+                .map(|(_, value)| value)
+                .map_err(|error| Refusal::Failed(error.to_string()));
+        }
+        if encoded.len() > MAX_VALUE_BYTES {
+            return Err(Refusal::failed("a message is too long"));
+        }
+        message = receive_message(receiver).await?;
+    }
+}
+
+/// An error of a pipe says nothing about a disk, whatever its kind.
+pub(crate) fn broken(error: std::io::Error) -> Refusal {
+    Refusal::Failed(error.to_string())
+}

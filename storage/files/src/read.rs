@@ -1,0 +1,137 @@
+//! Streams a range of a content. Each step reads a few chunks from this node's disk, or else from another replica.
+//!
+//! Between steps a reader holds those chunks and nothing else, so a client that stops reading keeps nobody waiting.
+
+use std::collections::VecDeque;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
+use roost_model::PartitionId;
+use roost_model::file::FileContent;
+
+use crate::block::UploadKey;
+use crate::chunk::{CHUNK_BYTES, chunk_count, chunk_span};
+use crate::error::{ReadError, Refusal};
+use crate::local;
+use crate::manifest::Manifest;
+use crate::remote::Remote;
+use crate::shared::Shared;
+
+/// The chunks of one step from this node's disk.
+const LOCAL_CHUNKS: u64 = 2;
+/// The chunks of one step from another node, which costs a round trip.
+const REMOTE_CHUNKS: u64 = 4;
+
+/// The bytes of a file. The stream ends after its first error.
+pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
+
+/// A position in a content.
+pub(crate) struct Reader {
+    shared: Arc<Shared>,
+    key: UploadKey,
+    manifest: Manifest,
+    remote: Remote,
+    /// The index of the current block, and its offset in the content.
+    block: (usize, u64),
+    /// The bytes of the content that are still to be read.
+    unread: Range<u64>,
+    ready: VecDeque<Bytes>,
+}
+
+pub(crate) async fn read(
+    shared: &Arc<Shared>,
+    partition: PartitionId,
+    content: FileContent,
+    range: Range<u64>,
+) -> Result<ByteStream, ReadError> {
+    let (start, end, size) = (range.start, range.end, content.size);
+    if start > end || end > size {
+        return Err(ReadError::InvalidRange { start, end, size });
+    }
+    let mut reader = Reader::open(shared, partition, content).await?;
+    reader.unread = range;
+    reader.fill().await?;
+    Ok(reader.into_stream())
+}
+
+impl Reader {
+    /// A reader of the whole content.
+    pub(crate) async fn open(
+        shared: &Arc<Shared>,
+        partition: PartitionId,
+        content: FileContent,
+    ) -> Result<Reader, ReadError> {
+        let key = UploadKey::new(partition, content.upload);
+        let mut remote = Remote::new(shared, key);
+        let manifest = match local::manifest(shared, partition, content).await {
+            Ok(manifest) => manifest,
+            Err(own) => remote
+                .manifest(content)
+                .await
+                .map_err(|others| combine(own, others))?,
+        };
+        Ok(Reader {
+            shared: shared.clone(),
+            key,
+            manifest,
+            remote,
+            block: (0, 0),
+            unread: 0..content.size,
+            ready: VecDeque::new(),
+        })
+    }
+
+    pub(crate) fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    pub(crate) fn into_stream(self) -> ByteStream {
+        let next = |mut reader: Reader| async move {
+            reader.fill().await?;
+            Ok(reader.ready.pop_front().map(|bytes| (bytes, reader)))
+        };
+        stream::try_unfold(self, next).boxed()
+    }
+
+    /// Reads the next chunks, unless some are ready or the range is done.
+    async fn fill(&mut self) -> Result<(), ReadError> {
+        if !self.ready.is_empty() || self.unread.is_empty() {
+            return Ok(());
+        }
+        let blocks = self.manifest.blocks();
+        while self.block.1 + blocks[self.block.0].size <= self.unread.start {
+            self.block = (self.block.0 + 1, self.block.1 + blocks[self.block.0].size);
+        }
+        let (block, offset) = (&blocks[self.block.0], self.block.1);
+        let wanted = self.unread.start - offset..(self.unread.end - offset).min(block.size);
+        let (first, end) = (wanted.start / CHUNK_BYTES as u64, chunk_count(wanted.end));
+        let indexes = |count: u64| first..end.min(first + count);
+        let read = match local::chunks(&self.shared, self.key, block, indexes(LOCAL_CHUNKS)).await {
+            Ok(read) => read,
+            Err(own) => {
+                let read = self.remote.chunks(block, indexes(REMOTE_CHUNKS)).await;
+                read.map_err(|others| combine(own, others))?
+            }
+        };
+        for (index, chunk) in (first..).zip(read.chunks) {
+            let span = chunk_span(block.size, index);
+            let (from, to) = (wanted.start.max(span.start), wanted.end.min(span.end));
+            let within = (from - span.start) as usize..(to - span.start) as usize;
+            self.ready.push_back(chunk.data().slice(within));
+            self.unread.start = offset + to;
+        }
+        Ok(())
+    }
+}
+
+/// The bytes count as missing only if this node's disk said so, too.
+fn combine(own: Refusal, others: ReadError) -> ReadError {
+    match (own, others) {
+        (Refusal::Failed(reason), ReadError::Missing) => ReadError::Disk(reason),
+        (_, others) => others,
+    }
+}

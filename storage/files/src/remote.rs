@@ -1,0 +1,138 @@
+//! Reads manifests and chunks from the other nodes of a partition.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use roost_model::NodeId;
+use roost_model::file::FileContent;
+use tokio::time::timeout;
+
+use crate::block::{BlockRef, UploadKey};
+use crate::chunk::chunk_count;
+use crate::disk::Chunks;
+use crate::error::{ReadError, Refusal, list_refusals};
+use crate::manifest::Manifest;
+use crate::peers::Pipe;
+use crate::protocol::{self, Reply, Request};
+use crate::shared::Shared;
+
+/// How long a read waits for one node before it asks the next one as well.
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
+
+/// The other nodes, as a source of one upload's bytes.
+pub(crate) struct Remote {
+    shared: Arc<Shared>,
+    key: UploadKey,
+    /// The node that answered last.
+    preferred: Option<NodeId>,
+}
+
+impl Remote {
+    pub(crate) fn new(shared: &Arc<Shared>, key: UploadKey) -> Remote {
+        Remote {
+            shared: shared.clone(),
+            key,
+            preferred: None,
+        }
+    }
+
+    pub(crate) async fn manifest(&mut self, content: FileContent) -> Result<Manifest, ReadError> {
+        let request = Request::Manifest(self.key.partition, content);
+        let receive = move |mut pipe: Pipe| async move {
+            match protocol::receive_reply(&mut pipe.receiver).await? {
+                Reply::Manifest(bytes) => {
+                    Manifest::decode_for(content, bytes).ok_or(Refusal::Damaged)
+                }
+                _ => Err(Refusal::unexpected()),
+            }
+        };
+        self.first_answer(request, receive).await
+    }
+
+    /// Those chunks of `indexes` that the block has, checked.
+    pub(crate) async fn chunks(
+        &mut self,
+        block: &BlockRef,
+        indexes: Range<u64>,
+    ) -> Result<Chunks, ReadError> {
+        let (size, first, end) = (
+            block.size,
+            indexes.start,
+            indexes.end.min(chunk_count(block.size)),
+        );
+        let request = Request::Read {
+            key: self.key,
+            block: block.clone(),
+            indexes: first..end,
+        };
+        let receive = move |mut pipe: Pipe| async move {
+            let Reply::Chunks { stamp } = protocol::receive_reply(&mut pipe.receiver).await? else {
+                return Err(Refusal::unexpected());
+            };
+            let mut chunks = Vec::new();
+            for index in first..end {
+                let chunk = protocol::receive_chunk(&mut pipe.receiver).await?;
+                if !chunk.is_intact(size, index) {
+                    return Err(Refusal::Damaged);
+                }
+                chunks.push(chunk);
+            }
+            Ok(Chunks { stamp, chunks })
+        };
+        self.first_answer(request, receive).await
+    }
+
+    /// Asks one node after another until one has the answer.
+    async fn first_answer<T, F: Future<Output = Result<T, Refusal>>>(
+        &mut self,
+        request: Request,
+        receive: impl Fn(Pipe) -> F,
+    ) -> Result<T, ReadError> {
+        let shared = self.shared.clone();
+        let mut nodes = shared.peers.replicas(self.key.partition).nodes();
+        let is_placed = !nodes.is_empty();
+        nodes.retain(|&node| node != shared.peers.me());
+        nodes.sort_by_cached_key(|&node| {
+            (
+                Some(node) != self.preferred,
+                shared.replica(node).is_suspect(),
+            )
+        });
+        let (shared, request, receive) = (&shared, &protocol::encode(&request), &receive);
+        let ask = |node: NodeId| async move {
+            let answer = async {
+                let mut pipe = shared.peers.open(node).await.map_err(protocol::broken)?;
+                protocol::send_messages(&mut pipe.sender, request).await?;
+                receive(pipe).await
+            };
+            (node, shared.within_peer_timeout(node, answer).await)
+        };
+        let (mut unasked, mut asked) = (nodes.into_iter(), FuturesUnordered::new());
+        let mut refusals = Vec::new();
+        loop {
+            let newest = unasked.next();
+            if let Some(node) = newest {
+                asked.push(ask(node));
+            }
+            match timeout(HEDGE_DELAY, asked.next()).await {
+                Ok(Some((node, Ok(answer)))) => {
+                    self.preferred = Some(node);
+                    return Ok(answer);
+                }
+                Ok(Some((node, Err(refusal)))) => refusals.push((node, refusal)),
+                Ok(None) => break,
+                Err(_) => newest
+                    .into_iter()
+                    .for_each(|node| shared.replica(node).mark_suspect()),
+            }
+        }
+        refusals.retain(|(_, refusal)| !matches!(refusal, Refusal::Missing | Refusal::Damaged));
+        if is_placed && refusals.is_empty() {
+            return Err(ReadError::Missing);
+        }
+        Err(ReadError::Unavailable(list_refusals(&refusals)))
+    }
+}

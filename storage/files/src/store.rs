@@ -1,0 +1,253 @@
+//! The store's public operations.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use futures::Stream;
+use roost_model::file::{FileContent, UploadId};
+use roost_model::{NodeId, PartitionId};
+
+use crate::block::{Block, BlockId, Expect, ListEntry, UploadKey};
+use crate::disk::Disk;
+use crate::error::{ListError, ReadError, WriteError};
+use crate::options::Options;
+use crate::peers::{Peers, Pipe};
+use crate::read::ByteStream;
+use crate::repair::{Ensured, Verified};
+use crate::shared::Shared;
+use crate::{archive, list, quorum, read, repair, server, write};
+
+/// The file bytes of one hub on one node. Clones share everything.
+///
+/// Every operation may be cancelled by dropping its future.
+#[derive(Clone)]
+pub struct FileStore {
+    shared: Arc<Shared>,
+}
+
+impl FileStore {
+    /// Opens the store in `folder`, and deletes what an earlier process left half-written. Creates nothing.
+    ///
+    /// Background tasks and disk operations run on the tokio runtime of this call, wherever the store is used later.
+    ///
+    /// # Errors
+    /// If the folder cannot be read, or the caller is outside a runtime.
+    pub fn open(
+        folder: impl Into<PathBuf>,
+        peers: Arc<dyn Peers>,
+        options: Options,
+    ) -> io::Result<FileStore> {
+        let runtime = tokio::runtime::Handle::try_current().map_err(io::Error::other)?;
+        let disk = Disk::new(folder.into(), &options);
+        disk.remove_temporary_files()?;
+        let shared = Arc::new(Shared::new(disk, peers, options, runtime));
+        Ok(FileStore { shared })
+    }
+
+    /// Answers the one request that `from` sends on a pipe that it opened.
+    pub async fn serve(&self, from: NodeId, pipe: Pipe) {
+        server::serve(self.shared.clone(), from, pipe).await;
+    }
+
+    /// Streams a block to all voters, and returns when a majority has synced it.
+    ///
+    /// # Errors
+    /// [`WriteError`]. Only a complete and checked body may have been stored all the same.
+    pub async fn put_block(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        id: BlockId,
+        body: impl Stream<Item = io::Result<Bytes>>,
+        expect: Expect,
+    ) -> Result<Block, WriteError> {
+        let key = UploadKey::new(partition, upload);
+        write::put_block(&self.shared, key, id, body, expect).await
+    }
+
+    /// Stores a body as a content of its own. The same bytes give the same content.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn put_whole(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        body: impl Stream<Item = io::Result<Bytes>>,
+        expect: Expect,
+    ) -> Result<(FileContent, Block), WriteError> {
+        let key = UploadKey::new(partition, upload);
+        write::put_whole(&self.shared, key, body, expect).await
+    }
+
+    /// Makes a content of the listed blocks, and returns when a majority holds all of it. `committed` is the upload's
+    /// earlier content. The same blocks give the same content.
+    ///
+    /// # Errors
+    /// [`ListError`].
+    pub async fn put_list(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        entries: &[ListEntry],
+        committed: Option<FileContent>,
+        max_bytes: u64,
+    ) -> Result<FileContent, ListError> {
+        let key = UploadKey::new(partition, upload);
+        list::put_list(&self.shared, key, entries, committed, max_bytes).await
+    }
+
+    /// A range of a content, from this node's disk where possible, and from any other replica otherwise.
+    ///
+    /// # Errors
+    /// [`ReadError`] if the first bytes cannot be read. The stream ends with an error if later ones cannot.
+    pub async fn read(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+        range: Range<u64>,
+    ) -> Result<ByteStream, ReadError> {
+        read::read(&self.shared, partition, content, range).await
+    }
+
+    /// Fetches what this node lacks of a content.
+    ///
+    /// # Errors
+    /// [`ReadError`]. The blocks that were fetched stay.
+    pub async fn ensure(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+    ) -> Result<Ensured, ReadError> {
+        repair::ensure(&self.shared, partition, content).await
+    }
+
+    /// Whether this node has the manifest and every block of a content. The blocks are not read.
+    pub async fn holds(&self, partition: PartitionId, content: FileContent) -> bool {
+        let holds = move |disk: &Disk| disk.holds(partition, content);
+        self.shared.on_disk(holds).await.unwrap_or(false)
+    }
+
+    /// Reads this node's copy of a content, checks all its checksums and digests, and drops what is damaged.
+    /// [`FileStore::ensure`] restores that.
+    ///
+    /// # Errors
+    /// If the disk fails for another reason than damage.
+    pub async fn verify(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+    ) -> io::Result<Verified> {
+        repair::verify(&self.shared, partition, content).await
+    }
+
+    /// The reachable nodes that hold all of a content, in ascending order.
+    pub async fn holders(&self, partition: PartitionId, content: FileContent) -> Vec<NodeId> {
+        quorum::holders(&self.shared, partition, content).await
+    }
+
+    /// The uploads of which this node has anything, each with the time of its last write by this machine's clock.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn uploads(&self, partition: PartitionId) -> io::Result<Vec<(UploadId, SystemTime)>> {
+        (self.shared.on_disk(move |disk| disk.uploads(partition))).await
+    }
+
+    /// Deletes all that this node has of an upload.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn remove_upload(&self, partition: PartitionId, upload: UploadId) -> io::Result<()> {
+        let key = UploadKey::new(partition, upload);
+        (self.shared.on_disk(move |disk| disk.remove_upload(key))).await
+    }
+
+    /// Deletes this node's blocks and manifests of an upload that no content of `keep` names. That includes blocks
+    /// that wait for a list, so the upload must take no more writes. Deletes nothing while this node lacks the manifest
+    /// of a kept content.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn trim_upload(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        keep: &[FileContent],
+    ) -> io::Result<()> {
+        let (key, keep) = (UploadKey::new(partition, upload), keep.to_vec());
+        (self.shared.on_disk(move |disk| disk.trim(key, &keep))).await
+    }
+
+    /// The partitions that have a folder on this node, in ascending order.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn partitions(&self) -> io::Result<Vec<PartitionId>> {
+        self.shared.on_disk(Disk::partitions).await
+    }
+
+    /// Deletes all that this node has of a partition.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn remove_partition(&self, partition: PartitionId) -> io::Result<()> {
+        let remove = move |disk: &Disk| disk.remove_partition(partition);
+        self.shared.on_disk(remove).await
+    }
+
+    /// Deletes the store's folder. A later write creates it again.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn remove_all(&self) -> io::Result<()> {
+        self.shared.on_disk(Disk::remove_all).await
+    }
+
+    /// The length of all blocks and manifests on this node. The first call visits every file; later ones are quick.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn bytes_used(&self) -> io::Result<u64> {
+        self.shared.on_disk(Disk::bytes_used).await
+    }
+
+    /// The free bytes of the store's file system. This is one system call.
+    ///
+    /// # Errors
+    /// If the file system does not answer.
+    pub fn free_bytes(&self) -> io::Result<u64> {
+        self.shared.disk.free_bytes()
+    }
+
+    /// A content with its manifest, in the form that [`FileStore::import`] and [`Import`](crate::Import) read. Every
+    /// failure is an item of the stream; its kind is `NotFound` for [`ReadError::Missing`].
+    pub fn export(&self, partition: PartitionId, content: FileContent) -> ByteStream {
+        archive::export(self.shared.clone(), partition, content)
+    }
+
+    /// Checks an export of `content`, and stores it on a majority.
+    ///
+    /// # Errors
+    /// [`WriteError`]; `Body` with the kind `InvalidData` if the export is damaged or of another content.
+    pub async fn import(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+        export: impl Stream<Item = io::Result<Bytes>>,
+    ) -> Result<(), WriteError> {
+        archive::import(&self.shared, partition, content, export).await
+    }
+}
+
+impl fmt::Debug for FileStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FileStore")
+            .field("folder", &self.shared.disk.root())
+            .finish_non_exhaustive()
+    }
+}

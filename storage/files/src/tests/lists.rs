@@ -1,0 +1,132 @@
+use super::network::{Network, State};
+use super::*;
+use crate::MAX_LIST_BLOCKS;
+
+#[tokio::test]
+async fn a_block_sent_again_replaces_itself_but_not_a_committed_content() {
+    let network = Network::new();
+    let store = network.store(4);
+    let put = async |name, text: &'static str, stamp| {
+        put_block(&store, name, &text.into(), expect(UNLIMITED, stamp))
+            .await
+            .unwrap();
+    };
+    put("a", "old ", 1).await;
+    put("b", "tail", 2).await;
+    let first = put_list(&store, &["a", "b"]).await.unwrap();
+
+    put("a", "new ", 3).await;
+    let entries = [
+        ListEntry::Committed(id("a")),
+        ListEntry::Uncommitted(id("a")),
+        ListEntry::Latest(id("b")),
+    ];
+    let second = store
+        .put_list(PARTITION, upload(1), &entries, Some(first), UNLIMITED)
+        .await;
+    assert_reads(&store, second.unwrap(), b"old new tail").await;
+    assert_reads(&store, first, b"old tail").await;
+
+    put("a", "old ", 5).await;
+    put("a", "old ", 2).await;
+    assert_eq!(
+        put_list(&store, &["a", "b"]).await.unwrap(),
+        first,
+        "a late copy keeps the newer stamp"
+    );
+}
+
+#[tokio::test]
+async fn the_newest_block_wins_although_one_of_the_majority_missed_it() {
+    let network = Network::new();
+    let store = network.store(4);
+    network.set(1, State::Dead);
+    put_block(&store, "a", &"old".into(), expect(UNLIMITED, 1))
+        .await
+        .unwrap();
+    network.set(1, State::Up);
+    network.set(3, State::Dead);
+    put_block(&store, "a", &"new".into(), expect(UNLIMITED, 2))
+        .await
+        .unwrap();
+    network.set(3, State::Up);
+    network.set(2, State::Dead);
+
+    let content = put_list(&store, &["a"]).await.unwrap();
+    network.set(1, State::Dead);
+    assert_reads(&network.store(3), content, b"new").await;
+}
+
+#[tokio::test]
+async fn a_list_is_refused_for_unknown_blocks_and_for_its_size() {
+    let network = Network::new();
+    let store = network.store(1);
+    put_block(&store, "a", &data(1, 600), expect(1000, 1))
+        .await
+        .unwrap();
+    let list = async |entries: &[ListEntry]| {
+        store
+            .put_list(PARTITION, upload(1), entries, None, 1000)
+            .await
+    };
+    let latest = ListEntry::Latest(id("a"));
+
+    let unknown = list(&[latest.clone(), ListEntry::Latest(id("b"))]).await;
+    assert!(matches!(unknown, Err(ListError::UnknownBlock(block)) if block == id("b")));
+    let never_committed = list(&[ListEntry::Committed(id("a"))]).await;
+    assert!(matches!(never_committed, Err(ListError::UnknownBlock(_))));
+    let twice = list(&[latest.clone(), latest.clone()]).await;
+    assert!(matches!(
+        twice,
+        Err(ListError::Write(WriteError::TooLarge { max_bytes: 1000 }))
+    ));
+    let long = list(&vec![latest; MAX_LIST_BLOCKS + 1]).await;
+    assert!(matches!(long, Err(ListError::TooLong(50_001))));
+}
+
+#[tokio::test]
+async fn the_longest_list_with_the_longest_ids_is_stored_and_exported() {
+    let network = Network::new();
+    let name = "n".repeat(64);
+    put_block(
+        &network.store(1),
+        &name,
+        &data(1, 70_000),
+        expect(UNLIMITED, 1),
+    )
+    .await
+    .unwrap();
+    let content = put_list(&network.store(1), &vec![name.as_str(); MAX_LIST_BLOCKS])
+        .await
+        .unwrap();
+    assert_eq!(content.size, 3_500_000_000);
+    let tail = read_range(
+        &network.store(4),
+        content,
+        content.size - 70_000..content.size,
+    )
+    .await;
+    assert!(tail.unwrap() == data(1, 70_000));
+
+    let start = collect(network.store(1).export(PARTITION, content).take(2))
+        .await
+        .unwrap();
+    let mut import = crate::Import::begin(&network.folder(5), PARTITION, content).unwrap();
+    import.write(&start).unwrap();
+    assert_eq!(network.files(5, ".block").len(), 1);
+}
+
+#[tokio::test]
+async fn a_list_finds_its_blocks_after_the_partition_has_moved() {
+    let network = Network::new();
+    network.set_voters(&[&[1]]);
+    let bytes = data(1, 20 * CHUNK_BYTES);
+    put_block(&network.store(2), "a", &bytes, expect(UNLIMITED, 1))
+        .await
+        .unwrap();
+    network.set_voters(&[&[4, 5]]);
+    let content = put_list(&network.store(2), &["a"]).await.unwrap();
+    network.set(1, State::Dead);
+    network.set(4, State::Dead);
+    assert_reads(&network.store(5), content, &bytes).await;
+}
