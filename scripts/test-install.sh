@@ -214,7 +214,7 @@ upgrade_under_load() {
   for machine in 1 2 3; do
     replace_package "$machine" new
   done
-  ! is_unpackaged old || refuses 'runs the first release' operate 'roost cluster upgrade'
+  ! is_unpackaged old || refuses 'runs release 0.1' operate 'roost cluster upgrade'
   restart_node 1
   await_ready 1
   cmp -s "$binary" "$old_binary" || refuses 'release' operate 'roost cluster upgrade --via 10.0.0.1'

@@ -47,7 +47,7 @@ pub enum BackupPart {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BackupUnavailable {
     /// No replica can tell that it is up to date.
-    #[error("{0} has no leader with a majority at the moment")]
+    #[error("{0} has no leader with a quorum at the moment")]
     NoLeader(String),
     /// The node that could be asked does not know the question.
     #[error("node {0} runs a release without backups: upgrade it first")]

@@ -17,7 +17,7 @@ static BACKGROUND: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
         .thread_name("background")
         .on_thread_start(|| {
             if let Err(error) = rustix::process::nice(BACKGROUND_NICENESS) {
-                tracing::debug!(%error, "copies run with the usual priority");
+                tracing::debug!(%error, "cannot lower the priority of bulk transfers");
             }
         })
         .build()

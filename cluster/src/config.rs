@@ -59,29 +59,29 @@ pub struct PeerConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RaftTimings {
-    /// How often a leader reassures its followers.
+    /// How often a leader sends heartbeats to its followers.
     #[serde(with = "humantime_serde")]
     pub heartbeat: Duration,
-    /// A follower that still hears nothing for this long once the leader's lease has run out starts an
+    /// A follower that still hears nothing for this long once the leader's lease has expired starts an
     /// election, at the earliest.
     #[serde(with = "humantime_serde")]
     pub election_min: Duration,
     /// … and at the latest. Also the leader lease.
     #[serde(with = "humantime_serde")]
     pub election_max: Duration,
-    /// How often the state is flushed so that the log behind it can go.
+    /// How often the state is flushed so that the log up to it can be purged.
     #[serde(with = "humantime_serde")]
     pub flush_interval: Duration,
     /// Entries by which a group's log must have grown since its last snapshot for a flush to take
     /// another one.
     pub snapshot_after: u64,
-    /// Log entries kept behind a flush for followers that lag a little.
+    /// Log entries kept after a flush for followers that lag a little.
     pub log_entries_kept: u64,
     /// When the logs of this node have more bytes than this, or than the disk has left, no more than 64 entries of
     /// each are kept for that.
     pub log_bytes_kept: u64,
     /// While a replica is away, and for two minutes more, the whole log is kept for it unless the logs of this
-    /// node have more bytes than this, or than the disk has left. Then it needs a copy of the partition.
+    /// node have more bytes than this, or than the disk has left. Then it needs a snapshot of the partition.
     pub log_bytes_for_absent: u64,
 }
 

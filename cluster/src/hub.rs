@@ -1,6 +1,6 @@
 //! One hub of the cluster, as the layer above uses it: its partitions, and messages to itself at other nodes.
 //!
-//! A message of the first hub travels as the first release sent it. That of any other hub travels in an envelope,
+//! A message of the first hub travels as release 0.1 sent it. That of any other hub travels in an envelope,
 //! `[unit u16][kind u8][message]`, so the layer above names no hub in its own messages and cannot mix two up.
 
 mod leaders;

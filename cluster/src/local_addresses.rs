@@ -1,4 +1,4 @@
-//! One node's part in the addresses of hubs.
+//! One node's part in floating IPs.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -46,7 +46,7 @@ pub(crate) struct LocalAddresses {
 #[derive(Debug)]
 pub(crate) struct Lease {
     pub(crate) epoch: u64,
-    /// The uptime at which the lease ends that the voters gave last.
+    /// The uptime at which the last grant of the voters expires.
     pub(crate) expiry: watch::Sender<Duration>,
     pub(crate) state: Mutex<AddressState>,
     pub(crate) stop: CancellationToken,

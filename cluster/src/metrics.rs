@@ -29,22 +29,22 @@ pub(crate) fn describe() {
     describe_counter!(
         "roost_raft_snapshots_sent_total",
         Unit::Count,
-        "snapshots that replicas elsewhere took in from this node"
+        "snapshots that this node sent and other replicas installed"
     );
     describe_counter!(
         "roost_raft_snapshots_installed_total",
         Unit::Count,
-        "snapshots that replicas on this node took in"
+        "snapshots that replicas on this node installed"
     );
     describe_gauge!(
         "roost_rpc_certificate_not_after_seconds",
         Unit::Seconds,
-        "when this node's certificate for links to other nodes runs out"
+        "when this node's certificate for links to other nodes expires"
     );
     describe_gauge!(
         "roost_storage_free_bytes",
         Unit::Bytes,
-        "what is free on the file system of the data folder"
+        "free space on the file system of the data folder"
     );
     describe_gauge!(
         "roost_partitions_led",
@@ -84,7 +84,7 @@ fn describe_hub() {
     describe_gauge!(
         "roost_copies_behind",
         Unit::Count,
-        "copies of the partitions that this node leads that are missing, away or behind"
+        "replicas of the partitions that this node leads that are missing, unreachable or lagging"
     );
     describe_gauge!(
         "roost_partitions_differing",
@@ -122,32 +122,32 @@ fn describe_moves() {
     describe_counter!(
         "roost_raft_snapshot_received_bytes_total",
         Unit::Bytes,
-        "bytes of snapshots that this node took in"
+        "bytes of snapshots that this node received"
     );
     describe_gauge!(
         "roost_addresses",
         Unit::Count,
-        "addresses of the hub, wherever they are"
+        "floating IPs of the hub, on all nodes"
     );
     describe_gauge!(
         "roost_addresses_held",
         Unit::Count,
-        "addresses of the hub that this node holds"
+        "floating IPs of the hub that this node holds"
     );
     describe_gauge!(
         "roost_addresses_in_conflict",
         Unit::Count,
-        "addresses of this node for which another machine answers"
+        "floating IPs of this node for which another machine answers"
     );
     describe_counter!(
         "roost_addresses_taken_total",
         Unit::Count,
-        "times that this node took an address"
+        "times that this node took over a floating IP"
     );
     describe_counter!(
         "roost_connections_tickled_total",
         Unit::Count,
-        "connections to lost holders whose clients this node told"
+        "connections to lost holders for which this node sent tickle ACKs"
     );
 }
 

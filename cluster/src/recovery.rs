@@ -6,7 +6,7 @@
 //!  folders of survivors ───► Rescue ──┘
 //! ```
 //!
-//! Other nodes come with empty folders and are sent copies, as any new node is. The cluster has a new identity, so no
+//! Other nodes come with empty folders and are sent snapshots, as any new node is. The cluster has a new identity, so no
 //! node of the old one links with it.
 //!
 //! A single hub is restored ([`HubRestore`]) or rescued ([`HubRescue`]) in the same way while its cluster runs.

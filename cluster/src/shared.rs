@@ -222,7 +222,7 @@ impl Shared {
     }
 }
 
-/// The cluster's identity for handshakes. The first release sends none.
+/// The cluster's identity for handshakes. Release 0.1 sends none.
 pub(crate) fn identity(config: &ClusterSettings, meta: &MetaState) -> Option<ClusterIdentity> {
     (config.newest_level > Level::FIRST).then_some(ClusterIdentity {
         cluster: meta.cluster,

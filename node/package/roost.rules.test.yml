@@ -33,7 +33,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, hub: b.example }
             exp_annotations:
-              summary: "3 copies of partitions of b.example are behind: stop no node now"
+              summary: "3 replicas of partitions of b.example are behind: stop no node now"
       - alertname: RoostIdentitiesNearLimit
         eval_time: 12m
         exp_alerts:
@@ -110,8 +110,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, hub: a.example }
             exp_annotations:
-              summary: "the certificate of a.example ends in 1d 0h 0m 0s"
-  - name: an address that a stranger has is not held, and those of other hubs are
+              summary: "the certificate of a.example expires in 1d 0h 0m 0s"
+  - name: an address that a conflicting host has is not held, and those of other hubs are
     interval: 1m
     input_series:
       - { series: 'roost_addresses{instance="n1",hub="a.example"}', values: 2+0x5 }
@@ -126,13 +126,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, hub: b.example }
             exp_annotations:
-              summary: "nobody holds an address of b.example; `roost hub address list` says why"
+              summary: "no node holds a floating IP of b.example; `roost hub address list` says why"
       - alertname: RoostAddressInConflict
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: critical, hub: b.example }
             exp_annotations:
-              summary: "another machine answers for an address of b.example"
+              summary: "another machine answers for a floating IP of b.example"
   - name: a node fills up with connections, and then rejects new ones
     interval: 1m
     input_series:
@@ -173,7 +173,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, hub: a.example, endpoint: db }
             exp_annotations:
-              summary: "retention takes events of a.example before db has them"
+              summary: "events of a.example expire before they are delivered to db"
   - name: the replicas of one partition begin to differ
     interval: 1m
     input_series:

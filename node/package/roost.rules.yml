@@ -1,6 +1,6 @@
 # Alerts for Prometheus. What each one means, and what to do, stands in docs/reference/metrics.md, "What to watch".
 #
-# Nodes of the first release set no label `hub`. While one of them runs, the cluster has a single hub, and the
+# Nodes of release 0.1 set no label `hub`. While one of them runs, the cluster has a single hub, and the
 # branches with `hub=""` add up the series of all nodes.
 groups:
   - name: roost
@@ -30,30 +30,30 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} copies of partitions of {{ or $labels.hub `the hub` }} are behind: stop no node now"
+          summary: "{{ $value }} replicas of partitions of {{ or $labels.hub `the hub` }} are behind: stop no node now"
       - alert: RoostAddressNotHeld
         expr: sum by (hub) (roost_addresses_held) < max by (hub) (roost_addresses)
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "nobody holds an address of {{ $labels.hub }}; `roost hub address list` says why"
+          summary: "no node holds a floating IP of {{ $labels.hub }}; `roost hub address list` says why"
       - alert: RoostAddressInConflict
         expr: sum by (hub) (roost_addresses_in_conflict) > 0
         labels: { severity: critical }
         annotations:
-          summary: "another machine answers for an address of {{ $labels.hub }}"
+          summary: "another machine answers for a floating IP of {{ $labels.hub }}"
       - alert: RoostClockWrong
         expr: abs(roost_clock_offset_seconds) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "the clock of node {{ $labels.peer }} is {{ $value }} s off, as {{ $labels.instance }} measures it: look at its NTP"
+          summary: "the clock of node {{ $labels.peer }} is {{ $value }} s off, as {{ $labels.instance }} measures it: check its NTP"
       - alert: RoostDiskFull
         expr: roost_storage_free_bytes < 5e9
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left; a node that cannot write ends"
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left; a node that cannot write exits"
       - alert: RoostOpenFilesNearLimit
         expr: roost_connection_files > 0.9 * roost_connection_files_allowed
         for: 5m
@@ -74,17 +74,17 @@ groups:
         expr: roost_tls_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "the server certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "the server certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
       - alert: RoostHubCertificateEnds
         expr: min by (hub) (roost_hub_certificate_not_after_seconds > 0) - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "the certificate of {{ $labels.hub }} ends in {{ $value | humanizeDuration }}"
+          summary: "the certificate of {{ $labels.hub }} expires in {{ $value | humanizeDuration }}"
       - alert: RoostNodeCertificateEnds
         expr: roost_rpc_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "the node certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "the node certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
       - alert: RoostIdentitiesNearLimit
         expr: >-
           sum(roost_identities) > 0.9 * max(roost_identities_allowed{hub=""})
@@ -106,4 +106,4 @@ groups:
         expr: sum by (hub, endpoint) (increase(roost_route_lost_total[15m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "retention takes events of {{ $labels.hub }} before {{ $labels.endpoint }} has them"
+          summary: "events of {{ $labels.hub }} expire before they are delivered to {{ $labels.endpoint }}"

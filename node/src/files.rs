@@ -96,7 +96,7 @@ pub(crate) fn write(path: &Path, content: &str, access: Access) -> Result<(), Fi
     replace().map_err(cannot)
 }
 
-/// The path with something behind its name.
+/// The path with a suffix after its name.
 pub(crate) fn beside(path: &Path, suffix: &str) -> PathBuf {
     let mut beside = path.as_os_str().to_owned();
     beside.push(suffix);
@@ -148,7 +148,7 @@ pub(crate) fn target(path: &Path) -> io::Result<Target> {
         }
         path = folder.join(fs::read_link(&path)?);
     }
-    Err(io::Error::other("its links lead in a circle"))
+    Err(io::Error::other("its symbolic links form a loop"))
 }
 
 /// Opens standard output, a pipe or a device for writing.

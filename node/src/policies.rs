@@ -64,10 +64,19 @@ impl Policies {
         Self(default_policies(random_key))
     }
 
+    /// The usual policies, all with this primary key.
+    pub(crate) fn with_primary_key(key: &SymmetricKey) -> Self {
+        let mut policies = Self::generate();
+        for policy in &mut policies.0 {
+            policy.primary = key.clone();
+        }
+        policies
+    }
+
     /// Reads a policy file.
     ///
     /// # Errors
-    /// The file is missing or malformed, a key or permission is not valid, a name stands twice.
+    /// The file is missing or malformed, a key or permission is not valid, a name is listed twice.
     pub(crate) fn load(path: &Path) -> Result<Self, PolicyError> {
         let malformed = |problem: String| PolicyError::Malformed {
             path: path.to_owned(),
@@ -78,7 +87,7 @@ impl Policies {
         let mut policies: Vec<SharedAccessPolicy> = Vec::new();
         for entry in file.policy {
             if policies.iter().any(|known| known.name == entry.name) {
-                return Err(malformed(format!("policy {} stands twice", entry.name)));
+                return Err(malformed(format!("policy {} is listed twice", entry.name)));
             }
             policies.push(entry.into_policy().map_err(malformed)?);
         }
@@ -239,7 +248,7 @@ mod tests {
             (
                 "name = \"service\"",
                 "name = \"device\"",
-                "device stands twice",
+                "device is listed twice",
             ),
             ("secondary_key", "third_key", "third_key"),
         ] {

@@ -1,4 +1,4 @@
-//! The functions and types of the first release that have other names now are still there.
+//! The functions and types of release 0.1 that have other names now are still there.
 
 #![expect(deprecated, reason = "these are the deprecated names")]
 

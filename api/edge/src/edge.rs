@@ -148,7 +148,7 @@ impl Edge {
         })
     }
 
-    /// Whether clients may call the hub by this name, with or without a port behind it.
+    /// Whether clients may call the hub by this name, with or without a port after it.
     pub fn is_hub(&self, host: &str) -> bool {
         self.scope.devices.is_hub(host)
     }
@@ -237,7 +237,9 @@ impl Edge {
         }
         let model_id = request.model_id.as_deref().unwrap_or_default();
         if model_id.chars().count() > MAX_MODEL_ID_CHARS {
-            let reason = format!("a model id has at most {MAX_MODEL_ID_CHARS} characters");
+            let reason = format!(
+                "the model id is too long: it may have at most {MAX_MODEL_ID_CHARS} characters"
+            );
             return Err(Refusal::new(ErrorCode::ArgumentInvalid, reason));
         }
         Ok(())
@@ -255,7 +257,7 @@ impl Edge {
         self.scope.devices.name_refusal(identity, code, tracking_id);
     }
 
-    /// Checks a credential that a device shows before it asks for anything; gives when it runs out.
+    /// Checks a credential that a device shows before it asks for anything; gives when it expires.
     ///
     /// # Errors
     /// As [`Edge::connect`].
@@ -310,7 +312,10 @@ impl Edge {
             ));
         }
         if request.events.len() > limits.max_batch_messages {
-            let reason = format!("a batch has at most {} messages", limits.max_batch_messages);
+            let reason = format!(
+                "the batch is too large: it may have at most {} messages",
+                limits.max_batch_messages
+            );
             return Err(Refusal::new(ErrorCode::MessageTooLarge, reason));
         }
         let sizes = request.events.iter().map(roost_model::Event::size);

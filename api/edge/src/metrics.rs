@@ -37,12 +37,12 @@ pub fn describe() {
     describe_gauge!(
         "roost_tls_certificate_not_after_seconds",
         Unit::Seconds,
-        "when the first of the server's certificates runs out, in seconds since 1970"
+        "when the first of the server's certificates expires, in seconds since 1970"
     );
     describe_counter!(
         "roost_tls_certificate_reloads_total",
         Unit::Count,
-        "times that the server's certificate was read again, by result"
+        "times that the server's certificate was reloaded, by result"
     );
     describe_counter!(
         "roost_edge_event_bytes_total",
@@ -51,7 +51,7 @@ pub fn describe() {
     );
 }
 
-/// The server's certificate that new handshakes see runs out then.
+/// The server's certificate that new handshakes see expires then.
 pub(crate) fn certificate_not_after(at: Timestamp) {
     gauge!("roost_tls_certificate_not_after_seconds").set(at.as_secs() as f64);
 }

@@ -76,7 +76,7 @@ impl Session {
         Ok(())
     }
 
-    /// Queues an event behind earlier ones. Waits while the queue is full: a protocol that awaits
+    /// Queues an event after earlier ones. Waits while the queue is full: a protocol that awaits
     /// this stops reading its socket.
     ///
     /// # Errors
@@ -182,7 +182,7 @@ impl Session {
         async move { Ok(settling.await.map_err(|_| Refusal::stopping())??) }
     }
 
-    /// Lets the session rest on a newer credential; gives when that runs out.
+    /// Lets the session rest on a newer credential; gives when that expires.
     ///
     /// # Errors
     /// As [`Edge::connect`](crate::Edge::connect), then the session goes on as it was; 400027 when it is

@@ -45,7 +45,7 @@ pub struct TlsSettings {
     pub additional: Vec<CertificateFiles>,
 }
 
-/// [`TlsSettings`] with one certificate. Programs of the first release write it as a literal, so it never gains a field.
+/// [`TlsSettings`] with one certificate. Programs of release 0.1 write it as a literal, so it never gains a field.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsConfig {

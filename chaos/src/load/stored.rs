@@ -13,7 +13,7 @@ pub(crate) struct Stored {
     pub(crate) odd: Vec<String>,
 }
 
-/// Consecutive numbers that stand one behind the other and were sent on the same connection.
+/// Consecutive numbers that stand one after the other and were sent on the same connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) connection: usize,

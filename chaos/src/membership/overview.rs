@@ -2,7 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::{ClusterStatus, PartitionStatus};
 
-/// Copies of each partition that the hub wants.
+/// Replicas of each partition that the hub wants.
 const REPLICATION: usize = 3;
 
 /// The status of all members, merged: a node knows leader and voters only of the partitions that it

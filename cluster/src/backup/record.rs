@@ -35,7 +35,7 @@ pub struct HubRecord {
     pub cluster: u128,
     /// When, by that cluster's time.
     pub at: Timestamp,
-    /// Partitions, copies, settings, policies, authorities and consumer groups.
+    /// Partitions, replicas, settings, policies, CAs and consumer groups.
     pub unit: NewUnit,
     /// The hub's own certificate with its key.
     pub certificate: Option<HubCertificate>,
@@ -170,7 +170,7 @@ impl HubRecord {
             require(
                 is_name,
                 "consumer group",
-                "its name is too long or has other characters than A-Z, a-z, 0-9, `.-_`",
+                "its name is too long or has characters other than A-Z, a-z, 0-9, `.-_`",
             )?;
         }
         if let Some(routing) = &self.routing {

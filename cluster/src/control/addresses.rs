@@ -1,4 +1,4 @@
-//! IP addresses that belong to a hub, and go where it goes.
+//! Floating IPs: addresses that belong to a hub and move with it.
 //!
 //! ```text
 //!  meta state: address → (holder, epoch)  ◄── the meta leader replaces holders that are lost or unable
@@ -29,7 +29,7 @@ pub(crate) use self::connections::receive_connections;
 pub(crate) use self::holders::replace_lost_holders;
 pub(crate) use self::question::answer;
 
-/// How long a yes of the voters is good for. The kernel counts whole seconds and is up to 0.3 s late, so this lets an
+/// How long a lease lasts after the voters have granted it. The kernel counts whole seconds and is up to 0.3 s late, so this lets an
 /// address live for three.
 pub const ADDRESS_RIGHT: Duration = Duration::from_millis(3500);
 /// How often leases are renewed.

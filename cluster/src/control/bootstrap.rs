@@ -63,7 +63,7 @@ async fn initialize(shared: &Shared) {
             }
             if !std::mem::replace(&mut told, true) {
                 let known = answer.caller.is_some();
-                tracing::info!(%peer, known, "found the cluster; waiting to be let in");
+                tracing::info!(%peer, known, "found the cluster; waiting to be admitted");
             }
         } else if static_peers.contains(&shared.me) {
             let fresh: BTreeSet<NodeId> = answers
@@ -172,9 +172,7 @@ async fn begin_at_newest_level(shared: Arc<Shared>) {
             Err(_) => tokio::time::sleep(PROBE_EVERY * 5).await,
         }
     }
-    tracing::warn!(
-        "the cluster begins at the level of the first release; see `roost cluster upgrade`"
-    );
+    tracing::warn!("the cluster starts at the level of release 0.1; see `roost cluster upgrade`");
 }
 
 /// Tells the cluster that this node has started, and remembers that it was let in.

@@ -101,7 +101,7 @@ async fn fence(shared: &Shared, group: GroupId, against: &BTreeMap<NodeId, u64>)
     );
     let (state, noted) = (shared.storage.state.clone(), finding.clone());
     if let Ok(Err(error)) = blocking::run(move || storage::mark_diverged(&state, &noted)).await {
-        tracing::warn!(%error, "the divergence cannot be noted on the disk; the next start will find it again");
+        tracing::warn!(%error, "cannot record the divergence on disk; the next start will detect it again");
     }
     let node = shared.me;
     shared.fail(StorageError::Diverged { node, finding }.to_string());

@@ -1,7 +1,7 @@
 //! Elections without waiting: what a broken link to a leader sets off.
 //!
 //! A killed process closes its connections, so its peers know at once. Raft alone would wait for
-//! the leader's lease to run out. Instead a replica that lost the link asks the other voters
+//! the leader's lease to expire. Instead a replica that lost the link asks the other voters
 //! whether they lost it too; when a majority did, it campaigns, and those voters do not honour
 //! the dead leader's lease. A single broken link between two live nodes moves nothing.
 //!
@@ -42,7 +42,7 @@ type Candidacies = HashMap<GroupId, Candidacy>;
 /// changed meanwhile: the vote itself compares logs and terms.
 #[derive(Debug, Clone, Copy)]
 struct Candidacy {
-    /// Index behind the last log entry.
+    /// Index after the last log entry.
     end: u64,
     ballot: Ballot,
 }

@@ -146,7 +146,7 @@ impl Cluster {
         let meta = self.shared.meta_state();
         match meta.hub_named(name).map(|unit| meta.hub_label(unit)) {
             Some(holder) if holder != *name => HubAdminError::Impossible(format!(
-                "{error}: it is an alias of {holder}, and `roost hub alias remove {name}` takes it away"
+                "{error}: it is an alias of {holder}, and `roost hub alias remove {name}` removes it"
             )),
             _ => error,
         }

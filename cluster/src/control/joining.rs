@@ -29,7 +29,7 @@ pub enum JoinError {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Takes a node in that runs and can be reached at `address`. Partitions count on their copies, so one that is
+    /// Takes a node in that runs and can be reached at `address`. Partitions count on their replicas, so one that is
     /// not there would cost them a majority.
     ///
     /// # Errors

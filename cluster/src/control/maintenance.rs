@@ -1,4 +1,4 @@
-//! Looks after the databases: flushes the state, purges the logs behind it, and ends the node when one of
+//! Looks after the databases: flushes the state, purges the logs up to it, and makes the node exit when one of
 //! them is out of service.
 
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl LogChecks {
         if free < SCARCE && !self.warned {
             tracing::warn!(
                 free,
-                "the disk is nearly full; a node that cannot write ends"
+                "the disk is nearly full; a node that cannot write exits"
             );
         }
         self.warned = free < SCARCE;
@@ -128,7 +128,7 @@ impl LogChecks {
 pub(crate) async fn compact_log(shared: &Shared) {
     let log = shared.storage.log.clone();
     if let Ok(Err(error)) = blocking::run(move || log.tidy()).await {
-        tracing::warn!(%error, "the files of the log could not be made smaller");
+        tracing::warn!(%error, "cannot compact the log's files");
     }
 }
 
@@ -141,7 +141,7 @@ fn until_turn(node: NodeId, now: Timestamp, interval: Duration) -> Duration {
     Duration::from_millis(interval - since)
 }
 
-/// A database that is out of service ends the node at once, whatever its replicas are doing: the others
+/// A database that is out of service makes the node exit at once, whatever its replicas are doing: the others
 /// have everything whole.
 pub(crate) async fn watch_storage(shared: Arc<Shared>) {
     let error = shared.storage.failed().await;
@@ -153,7 +153,7 @@ pub(crate) async fn watch_storage(shared: Arc<Shared>) {
 struct Room {
     /// Replicas that are away, or were a moment ago.
     for_absent: bool,
-    /// Replicas that are there and lag. A copy of the partition helps them only if what comes behind it is still
+    /// Replicas that are there and lag. A snapshot helps them only if what comes after it is still
     /// there when they have it; else they are sent one after the other for ever.
     for_present: bool,
     /// The logs exceed the size that they may have while no replica is behind.
@@ -233,7 +233,7 @@ fn owing_room(shared: &Shared) -> Vec<GroupId> {
 }
 
 /// Whether enough was applied since the last flush. What that had before a start is not known: the log was
-/// purged behind it, but for some entries.
+/// purged up to it, but for some entries.
 fn is_flush_due(group: &Group, timings: &RaftTimings) -> bool {
     let metrics = group.raft.metrics();
     let metrics = metrics.borrow_watched();

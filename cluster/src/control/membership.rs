@@ -294,7 +294,7 @@ async fn transfer(group: &Group, to: NodeId) -> bool {
     match group.hand_over(to).await {
         Ok(()) => true,
         Err(error) => {
-            tracing::warn!(group = group.id.0, %to, %error, "cannot hand leadership over");
+            tracing::warn!(group = group.id.0, %to, %error, "cannot transfer leadership");
             false
         }
     }
@@ -305,7 +305,7 @@ async fn transfer(group: &Group, to: NodeId) -> bool {
 pub(crate) async fn hand_over(shared: &Shared) {
     announce_leaving(shared).await;
     if timeout(HAND_OVER, hand_over_in_turn(shared)).await.is_err() {
-        tracing::warn!("stopping without having handed every leadership over");
+        tracing::warn!("stopping before every leadership was transferred");
     }
 }
 

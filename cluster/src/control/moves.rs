@@ -43,7 +43,7 @@ impl Cluster {
     /// bytes a second at most. A hub that lives on these nodes already is only confined to them.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when a new node is down, lacks room, or none could hold an address of the hub.
+    /// [`HubAdminError`], as when a new node is down, lacks room, or none could hold a floating IP of the hub.
     pub async fn begin_move(
         &self,
         unit: UnitId,
@@ -175,7 +175,7 @@ async fn advance(shared: &Shared) {
     if let Ok(MetaOutcome::Revised(_)) = ended.await {
         let step = match phase {
             MovePhase::Copying => "the new nodes have all partitions; switching to them",
-            MovePhase::Switching => "the new nodes lead and vote; moving the addresses",
+            MovePhase::Switching => "the new nodes lead and vote; moving the floating IPs",
             MovePhase::Addresses => "the hub has moved; the old nodes drop its data",
         };
         tracing::info!(hub = meta.hub_label(moving.unit), "{step}");

@@ -149,7 +149,7 @@ impl Shared {
         let group = self
             .meta_group()
             .ok_or_else(|| refused(NOT_READY, "starting"))?;
-        // A node ends when it cannot apply an entry of the log.
+        // A node exits when it cannot apply an entry of the log.
         let command = decode_command(self.config.newest_level, &payload)
             .map_err(|error| refused(MALFORMED, error))?;
         if !command.is_allowed_at(self.meta_state().level) {

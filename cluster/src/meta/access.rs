@@ -33,17 +33,17 @@ pub enum AccessCommand {
         key: SymmetricKey,
         precondition: Precondition,
     },
-    /// Registers an authority, or another certificate for it, which must then be verified anew.
+    /// Registers a CA, or another certificate for it, which must then be verified anew.
     PutAuthority {
         authority: Box<CertificateAuthority>,
         precondition: Precondition,
     },
-    /// Deletes an authority.
+    /// Deletes a CA.
     DeleteAuthority {
         name: String,
         precondition: Precondition,
     },
-    /// Asks for a proof of possession. An authority that is verified is so no more.
+    /// Asks for a proof of possession. A CA that is verified is so no more.
     AskForProof {
         name: String,
         code: String,
@@ -57,10 +57,10 @@ pub enum AccessCommand {
         precondition: Precondition,
         at: Timestamp,
     },
-    /// Puts a revocation list of an authority in force, in the place of the one before.
+    /// Puts a revocation list of a CA in force, in the place of the one before.
     PutRevocationList {
         name: String,
-        /// The authority's certificate that the list was checked against.
+        /// The CA's certificate that the list was checked against.
         certificate: Vec<u8>,
         list: RevocationList,
         precondition: Precondition,

@@ -76,7 +76,7 @@ pub enum MetaCommand {
     SetCertificate(UnitId, Option<HubCertificate>),
     /// Changes where hubs live. This command and the next are known since level 4.
     Placement(PlacementCommand),
-    /// Changes an address of a hub.
+    /// Changes a floating IP.
     Address(IpAddr, AddressCommand),
     /// Replaces a hub's routing by its next version, which the proposer has checked. Known since level 5.
     SetRouting(UnitId, Arc<HubRouting>),

@@ -63,7 +63,7 @@ pub enum MetaRejection {
     #[error("there is no such shared access policy")]
     UnknownPolicy,
     /// The hub has as many policies as it may.
-    #[error("a hub has at most {0} shared access policies")]
+    #[error("too many shared access policies: a hub may have at most {0}")]
     TooManyPolicies(usize),
     /// As many policies serve as may.
     #[error("at most {MAX_SERVICE_POLICIES} shared access policies may have ServiceConnect")]
@@ -71,17 +71,17 @@ pub enum MetaRejection {
     /// Nobody could change policies any more.
     #[error("one shared access policy with all permissions must stay")]
     LastOwner,
-    /// No such authority.
+    /// No such CA.
     #[error("there is no such certificate authority")]
     UnknownAuthority,
-    /// The hub has as many authorities as it may.
-    #[error("a hub has at most {MAX_AUTHORITIES} certificate authorities")]
+    /// The hub has as many CAs as it may.
+    #[error("too many CAs: a hub may have at most {MAX_AUTHORITIES}")]
     TooManyAuthorities,
-    /// The authority has changed since the proposer checked it.
+    /// The CA has changed since the proposer checked it.
     #[error("the certificate authority was changed meanwhile; try again")]
     AuthorityChanged,
     /// The hub has as many consumer groups as it may.
-    #[error("a hub has at most {0} consumer groups, the default one included")]
+    #[error("too many consumer groups: a hub may have at most {0}, the default one included")]
     TooManyConsumerGroups(u32),
     /// Whether the others can do without a node was decided before another one left.
     #[error("another node was removed meanwhile; try again")]
@@ -93,16 +93,18 @@ pub enum MetaRejection {
     #[error("another hub of this cluster has the name or alias {0}")]
     NameTaken(String),
     /// The cluster has as many hubs as it may.
-    #[error("a cluster has at most {0} hubs")]
+    #[error("too many hubs: a cluster may have at most {0}")]
     TooManyHubs(usize),
     /// The partitions of all hubs together would be too many.
-    #[error("the hubs of a cluster have at most {0} partitions together")]
+    #[error("too many partitions: the hubs of a cluster may have at most {0} together")]
     TooManyPartitions(usize),
     /// Numbers of hubs are never reused, and none is left.
     #[error("this cluster has created as many hubs as it ever can, deleted ones included")]
     UnitIdsUsedUp,
-    /// The number of partitions or of copies is out of range.
-    #[error("a hub has 1 to {MAX_PARTITIONS} partitions, and at least one copy of each")]
+    /// The number of partitions or of replicas is out of range.
+    #[error(
+        "invalid hub size: it must have 1 to {MAX_PARTITIONS} partitions, and at least one replica of each"
+    )]
     InvalidShape,
     /// The nodes' configuration files describe the first hub.
     #[error("the hub with which the cluster was formed cannot be deleted")]
@@ -117,8 +119,8 @@ pub enum MetaRejection {
         "node {0} is down, and a partition of the hub would have no majority: bring the node back or remove it"
     )]
     NodeIsDown(NodeId),
-    /// A hub needs a node for each copy.
-    #[error("the hub has {copies} copies, so it needs at least {copies} nodes; {nodes} given")]
+    /// A hub needs a node for each replica.
+    #[error("the hub has {copies} replicas, so it needs at least {copies} nodes; {nodes} given")]
     TooFewNodes { copies: u8, nodes: usize },
     /// The move would change nothing.
     #[error("the hub lives on these nodes already")]
@@ -136,20 +138,20 @@ pub enum MetaRejection {
     MoveHasSwitched,
     /// It is no address that one machine could have on a link.
     #[error(
-        "{0} cannot be the address of a hub: it must be a unicast address that is neither loopback nor link-local"
+        "{0} cannot be a floating IP: it must be a unicast address that is neither loopback nor link-local"
     )]
     InvalidAddress(IpAddr),
     /// A hub has it already.
-    #[error("{0} is an address of {1} already")]
+    #[error("{0} is already a floating IP of {1}")]
     AddressTaken(IpAddr, String),
     /// Nodes reach each other there.
     #[error("{0} is the address of node {1} itself")]
     AddressOfNode(IpAddr, NodeId),
     /// The hub does not have it.
-    #[error("{0} is no address of the hub")]
+    #[error("{0} is not a floating IP of the hub")]
     UnknownAddress(IpAddr),
     /// The cluster has as many addresses as it may.
-    #[error("the hubs of a cluster have at most {0} addresses together")]
+    #[error("too many floating IPs: the hubs of a cluster may have at most {0} together")]
     TooManyAddresses(usize),
     /// An address needs a place among the aliases.
     #[error("an IPv4 address becomes an alias of its hub, which has as many aliases as it may")]
@@ -159,18 +161,18 @@ pub enum MetaRejection {
     AddressHasMoved(IpAddr),
     /// Clients that dial an address write it as the hub's name.
     #[error(
-        "{0} is an address of the hub and must stay among its aliases; `roost hub address remove` takes it away"
+        "{0} is a floating IP of the hub and must stay among its aliases; `roost hub address remove` removes it"
     )]
     AddressIsAlias(IpAddr),
     /// The routing of all hubs together would be too large.
-    #[error("the routing of a cluster's hubs takes at most {0} bytes together")]
+    #[error("the routing is too large: that of all hubs together may take at most {0} bytes")]
     TooMuchRouting(usize),
     /// Nodes may still go back to a release that does not know the command. The proposer checks this.
     #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
     /// The change would take the hub past its budget.
     #[error(
-        "the policies, certificate authorities, revocation lists and consumer groups of this hub would take {0} bytes, \
+        "the policies, CAs, revocation lists and consumer groups of this hub would take {0} bytes, \
          and a hub may store {MAX_HUB_SETTINGS_BYTES}: delete some of them first"
     )]
     SettingsTooLarge(usize),
@@ -198,6 +200,6 @@ pub enum MetaRejection {
     )]
     AboveCeiling { setting: String, ceiling: String },
     /// The reservation of a restore is gone.
-    #[error("the restore was given up, because its node has restarted or left")]
+    #[error("the restore was aborted, because its node has restarted or left")]
     RestoreAbandoned,
 }

@@ -61,7 +61,7 @@ impl Load {
         plan
     }
 
-    /// The nodes of `home`. Where removals have left too few for all copies, others stand in: those that do so already,
+    /// The nodes of `home`. Where removals have left too few for all replicas, others stand in: those that do so already,
     /// then the lightest.
     fn confined(&self, home: &BTreeSet<NodeId>, current: &[Vec<NodeId>], replication: u8) -> Load {
         let mut confined = self.clone();

@@ -55,7 +55,7 @@ pub struct Usage {
     pub full: BTreeSet<NodeId>,
 }
 
-/// An IP address of a hub, and the node that may hold it.
+/// A floating IP, and the node that may hold it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct AddressRecord {
     /// The hub.

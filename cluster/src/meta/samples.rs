@@ -8,7 +8,7 @@ use roost_model::{ETag, HubConfiguration, HubName, Level, NodeId, UnitId};
 use super::{HubSettings, MetaCommand, MetaState, NewUnit};
 use crate::control::hub_admin::new_cluster_key;
 
-/// A hub with three copies and one random key.
+/// A hub with three replicas and one random key.
 pub(crate) fn new_unit(name: &str, partitions: u16) -> Box<NewUnit> {
     let configuration = HubConfiguration::new(HubName::parse(name).unwrap());
     let policies = [("owner".to_owned(), new_cluster_key())];

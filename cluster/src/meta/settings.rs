@@ -23,7 +23,7 @@ pub struct HubSettings {
     pub policies: BTreeMap<String, SharedAccessPolicy>,
     /// Certificate authorities by name.
     pub authorities: BTreeMap<String, CertificateAuthority>,
-    /// Counts the changes of configuration, policies, authorities and consumer groups.
+    /// Counts the changes of configuration, policies, CAs and consumer groups.
     pub revision: u64,
     /// Consumer groups of the event stream besides `$Default`.
     pub consumer_groups: BTreeSet<String>,

@@ -38,7 +38,7 @@ pub(crate) const SERVICE_CALL: u8 = 16;
 pub(crate) const SERVER_CERTIFICATES: u8 = 18;
 /// Call: how full is the peer's disk, and how large and busy are its replicas? Since level 4.
 pub(crate) const USAGE: u8 = 19;
-/// Call: a question about the addresses of hubs. Since level 4.
+/// Call: a question about floating IPs. Since level 4.
 pub(crate) const ADDRESSES: u8 = 20;
 /// Call: does the peer's log of a group agree with the caller's?
 pub(crate) const HISTORY: u8 = 21;

@@ -46,7 +46,7 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// The authorities that nodes' certificates are below; none where nodes have no certificates.
+    /// The CAs that nodes' certificates are below; none where nodes have no certificates.
     fn authorities(&self) -> Vec<CertificateDer<'static>> {
         Vec::new()
     }
@@ -95,7 +95,7 @@ pub enum TransportError {
     Closed,
 }
 
-/// When a certificate runs out.
+/// When a certificate expires.
 pub(crate) fn not_after(certificate: &CertificateDer<'_>) -> Option<Timestamp> {
     let facts = CertificateFacts::read(certificate).ok()?;
     Some(facts.not_after)
@@ -140,7 +140,7 @@ impl fmt::Debug for PeerStream {
 // === impl Credential ===
 
 impl Credential {
-    /// When the certificate runs out, if it is one.
+    /// When the certificate expires, if it is one.
     pub(crate) fn not_after(&self) -> Option<Timestamp> {
         match self {
             Credential::Certificate(certificate) => not_after(certificate),

@@ -58,7 +58,7 @@ impl Cluster {
         !self.shared().storage.log.groups().is_empty()
     }
 
-    /// When the certificates run out with which nodes make links, as far as this node has seen them.
+    /// When the certificates expire with which nodes make links, as far as this node has seen them.
     pub fn certificates(&self) -> BTreeMap<NodeId, Timestamp> {
         let shared = self.shared();
         let meta = shared.meta_state();
@@ -82,7 +82,7 @@ impl Cluster {
         } else if !meta.is_formed() {
             waiting_for.push("the cluster to be formed".to_owned());
         } else if !announced(shared) {
-            waiting_for.push("the cluster to take this node in".to_owned());
+            waiting_for.push("the cluster to admit this node".to_owned());
         }
         // Everything else follows from it.
         if let Some(reason) = shared.not_reached() {
@@ -99,7 +99,7 @@ impl Cluster {
         {
             waiting_for.push("a leader of the meta group".to_owned());
         }
-        // A hub with few copies can lose its majority alone, and the other hubs still need this node then.
+        // A hub with few replicas can lose its majority alone, and the other hubs still need this node then.
         let is_fine = |group: Group| {
             shared.is_led(&group) || (meta.units.len() > 1 && !shared.reaches_majority(&group))
         };
@@ -144,7 +144,7 @@ impl Shared {
         !founders.any(|peer| peer.id == self.me.get())
     }
 
-    /// How many of the nodes that should hold a copy of a group, which this node leads, lack it or some of its log.
+    /// How many of the nodes that should hold a replica of a group, which this node leads, lack it or some of its log.
     fn copies_behind(&self, group: &Group, wanted: &[NodeId]) -> usize {
         let voters = group.voters();
         let is_whole = |node: &NodeId| voters.contains(node) && has_log(self, group, *node);
@@ -188,7 +188,7 @@ impl Shared {
         let address = self.config.advertised();
         Some(format!(
             "a connection from another node: the others look for this node at {address}; if the machine has another \
-             address now, correct cluster.advertise and cluster.listen, else look at its firewall"
+             address now, correct cluster.advertise and cluster.listen, otherwise check its firewall"
         ))
     }
 
@@ -205,7 +205,7 @@ impl Shared {
     }
 }
 
-/// Counts what alerts are made of: the partitions that this node leads with a majority behind it, copies that are not
+/// Counts what alerts are made of: the partitions that this node leads with a majority behind it, replicas that are not
 /// as they should be, nodes that are away.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tick = tokio::time::interval(COUNT_INTERVAL);

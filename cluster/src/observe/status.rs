@@ -39,7 +39,7 @@ pub struct ClusterStatus {
     pub level: u8,
     /// The highest level that the answering node's release knows.
     pub newest_level: u8,
-    /// Empty when every node is there and every partition of every hub has all its copies.
+    /// Empty when every node is there and every partition of every hub has all its replicas.
     pub problems: Vec<String>,
     /// Warnings that are no failure yet.
     pub notes: Vec<String>,
@@ -85,7 +85,7 @@ pub struct HubStatus {
     pub aliases: Vec<String>,
     /// The number of its partitions.
     pub partitions: u16,
-    /// Wanted copies of each partition.
+    /// Wanted replicas of each partition.
     pub replication: u8,
     /// The nodes that should hold some of them.
     pub nodes: Vec<u64>,

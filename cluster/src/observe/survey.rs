@@ -82,7 +82,7 @@ fn problems(status: &ClusterStatus, meta: &MetaState, led: &BTreeMap<u32, Led>) 
     let moving = list_partitions(meta, |group, wanted| {
         of(group).is_some_and(|led| all_voters(led) != wanted.iter().copied().collect())
     });
-    problems.extend(moving.map(|list| format!("copies are on their way: {list}")));
+    problems.extend(moving.map(|list| format!("replicas are being created: {list}")));
     for node in status.nodes.iter().filter(|node| node.reachable) {
         let id = NodeId(node.id);
         let lags = |led: &Led| all_voters(led).contains(&id) && !led.reached.contains(&id);
@@ -128,7 +128,7 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
             let direction = if offset > 0.0 { "ahead" } else { "behind" };
             let by = amount((offset * 1000.0) as i64);
             format!(
-                "the clock of node {} is {by} {direction}: look at its NTP",
+                "the clock of node {} is {by} {direction}: check its NTP",
                 node.id
             )
         })
@@ -265,7 +265,7 @@ mod tests {
         let mut moving = with_hubs(&[1]);
         moving.units.get_mut(&FIRST_UNIT).unwrap().placement[0] = [1, 2, 4].map(NodeId).into();
         let expected = [
-            "copies are on their way: partition 0",
+            "replicas are being created: partition 0",
             "node 3 is behind: partition 0",
         ];
         assert_eq!(problems(&status(), &moving, &led(&[1, 2])), expected);
@@ -280,7 +280,7 @@ mod tests {
         let notes = notes(&odd);
         assert_eq!(
             notes[0],
-            "the clock of node 3 is 2days behind: look at its NTP"
+            "the clock of node 3 is 2days behind: check its NTP"
         );
         assert_eq!(notes[1], "partition 0 has events dated 1h ahead");
         assert!(notes[2].contains("roost cluster upgrade"), "{}", notes[2]);

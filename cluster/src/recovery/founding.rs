@@ -30,7 +30,7 @@ pub(super) struct Founding {
 pub(super) struct Roster {
     /// The one that has the data.
     pub(super) me: NodeId,
-    /// All with their addresses; the others are sent their copies when they start.
+    /// All with their addresses; the others are sent their replicas when they start.
     pub(super) nodes: Vec<(NodeId, String)>,
     /// Ids that are turned away.
     pub(super) retired: BTreeSet<NodeId>,
@@ -108,7 +108,7 @@ fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
             .map(|(node, address)| (node, NodeRecord::new(address)))
             .collect(),
         retired: roster.retired,
-        // The first release cannot read a fork.
+        // Release 0.1 cannot read a fork.
         level: Level::NEWEST,
         // They name nodes of the former cluster. Addresses stay, and get new holders.
         restores: Default::default(),

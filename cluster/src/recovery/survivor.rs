@@ -126,7 +126,7 @@ impl Survivor {
         }))
     }
 
-    /// Hands over all entries behind `applied`. The commit mark on disk lags, so any of them may have been
+    /// Hands over all entries after `applied`. The commit mark on disk lags, so any of them may have been
     /// acknowledged.
     pub(super) fn replay(
         &self,

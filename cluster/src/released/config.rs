@@ -1,4 +1,4 @@
-//! Starting a node with the configuration of the first release.
+//! Starting a node with the configuration of release 0.1.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::net::transport::tcp::CertificatePaths;
 use crate::replica::storage::Storage;
 use crate::shared::Cluster;
 
-/// The [`ClusterSettings`] that the first release has. Programs write it as a literal, so it never gains a field.
+/// The [`ClusterSettings`] that release 0.1 has. Programs write it as a literal, so it never gains a field.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterConfig {

@@ -29,7 +29,7 @@ pub(crate) enum Kind {
     Discard = 3,
     /// A page of a partition's events.
     Events = 4,
-    /// Nothing, and nothing follows.
+    /// End marker, without payload.
     End = 5,
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct Frame {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
     #[error(
-        "it is no backup of Roost; unpack it if it is compressed, and give a file of `roost export` to `roost import`"
+        "it is not a Roost backup; unpack it if it is compressed, and give a file of `roost export` to `roost import`"
     )]
     Foreign,
     /// No checksum covers the format's byte.
@@ -53,9 +53,9 @@ pub(super) enum FrameError {
         "it has the unknown format {0}: it is of a later release, or damaged; use that release, or take another backup"
     )]
     UnknownFormat(u8),
-    #[error("it is cut off behind byte {0}; take another backup")]
+    #[error("it is cut off after byte {0}; take another backup")]
     CutOff(u64),
-    #[error("it is damaged behind byte {0}; take another backup")]
+    #[error("it is damaged after byte {0}; take another backup")]
     Damaged(u64),
     #[error(transparent)]
     Io(io::Error),
@@ -173,7 +173,7 @@ impl<R: Read> FrameReader<R> {
                 ErrorKind::UnexpectedEof => FrameError::CutOff(self.sound),
                 // Decryption cannot tell a block that is cut off from one that was changed.
                 ErrorKind::InvalidData => FrameError::Io(io::Error::other(format!(
-                    "it is damaged or cut off behind byte {}; take another backup",
+                    "it is damaged or cut off after byte {}; take another backup",
                     self.sound
                 ))),
                 _ => FrameError::Io(error),

@@ -120,7 +120,7 @@ impl Fetch<'_> {
                 failing_since = None;
             }
             if may_pass && failing_since.is_none() {
-                self.bar.note(&format!("{error}; trying on for a minute"));
+                self.bar.note(&format!("{error}; retrying for a minute"));
             }
             if !may_pass || failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT
             {
@@ -148,7 +148,7 @@ impl Fetch<'_> {
                     let piece = read_exact(&mut response, &mut rest, length).await?;
                     self.store(kind, id, piece).await?;
                 }
-                _ => bail!("the answer is no part of a backup; is this the hub's HTTPS port?"),
+                _ => bail!("the answer is not part of a backup; is this the hub's HTTPS port?"),
             }
         }
     }

@@ -1,15 +1,15 @@
-//! Certificates: one authority, one certificate per node for the links between nodes, and one server
+//! Certificates: one CA, one certificate per node for the links between nodes, and one server
 //! certificate that devices and back ends see.
 //!
 //! ```text
-//!                    authority (ca.pem, ca-key.pem)
+//!                    CA (ca.pem, ca-key.pem)
 //!            ┌───────────────┴────────────────┐
 //!   node-{id}.roost.internal          DNS names, IP addresses
 //!   server + client authentication    server authentication
 //!   (node ↔ node, mutual TLS)         (MQTT 8883, HTTPS 443)
 //! ```
 //!
-//! Devices with certificates have an authority of their own: whoever can sign for devices must not be
+//! Devices with certificates have a CA of their own: whoever can sign for devices must not be
 //! able to sign for nodes.
 
 mod authority;

@@ -61,7 +61,7 @@ pub(crate) struct Plan {
 pub(crate) enum SimulationError {
     #[error(transparent)]
     Service(#[from] ServiceError),
-    #[error("the authority to trust is needed: give it with --ca FILE")]
+    #[error("a CA to trust is required: give it with --ca FILE")]
     NoAuthority,
     #[error(transparent)]
     Authority(#[from] FileError),

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The node reads untrusted input, so it gets no such privilege. The daemon decides nothing: it holds an address until
-//! the time that the node names, or until the node's process ends. If the daemon dies, the kernel takes the address
+//! the time that the node names, or until the node's process exits. If the daemon dies, the kernel takes the address
 //! away within the same time.
 
 mod client;

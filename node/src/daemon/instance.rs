@@ -30,7 +30,7 @@ pub(crate) enum InstanceError {
     #[error("process {pid} already runs a node on {}; stop it first (kill {pid})", directory.display())]
     Running { directory: PathBuf, pid: u32 },
     #[error(
-        "{} belongs to user {owner}, whose node could not read what this command writes: run it as that user, for example behind `runuser -u roost --`",
+        "{} belongs to user {owner}, whose node could not read what this command writes: run it as that user, for example with `runuser -u roost --`",
         directory.display()
     )]
     OtherUser { directory: PathBuf, owner: u32 },

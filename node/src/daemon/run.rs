@@ -95,10 +95,10 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         () = state.log_readiness() => Ok(()),
         reason = failed.wait_for(Option::is_some) => {
             let reason = reason.ok().and_then(|reason| reason.clone());
-            Err(anyhow::anyhow!(reason.unwrap_or_else(|| "the cluster layer has ended".to_owned())))
+            Err(anyhow::anyhow!(reason.unwrap_or_else(|| "the cluster layer has stopped".to_owned())))
         }
         ended = &mut ended => match ended {
-            Ok(Ok(())) => Err(anyhow::anyhow!("the listeners have ended")),
+            Ok(Ok(())) => Err(anyhow::anyhow!("the listeners have stopped")),
             Ok(Err(error)) => Err(error),
             Err(error) => Err(error.into()),
         },

@@ -58,11 +58,11 @@ pub(crate) fn start_logging(config: &LogConfig) -> anyhow::Result<()> {
     started.map_err(|error| anyhow!("cannot start logging: {error}"))
 }
 
-/// Logs why the node ends, where programs read the log. False when that is still to be said in another way.
+/// Logs why the node exits, where programs read the log. False when that is still to be said in another way.
 pub(crate) fn log_last_error(format: LogFormat, reason: &str) -> bool {
     let logs = matches!(format, LogFormat::Json) && tracing::enabled!(tracing::Level::ERROR);
     if logs {
-        tracing::error!(reason, "the node has ended");
+        tracing::error!(reason, "the node has exited");
     }
     logs
 }

@@ -50,7 +50,7 @@ fn a_link_stays_and_what_it_leads_to_is_written() {
     }
     symlink("circle", within("circle")).unwrap();
     let refused = write(&within("circle"), "", Access::Owner).unwrap_err();
-    assert!(refused.to_string().contains("circle"), "{refused}");
+    assert!(refused.to_string().contains("form a loop"), "{refused}");
 }
 
 #[test]

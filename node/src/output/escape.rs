@@ -39,11 +39,11 @@ pub(crate) fn lines(text: &str) -> Cow<'_, str> {
 /// It has no form in JSON.
 pub(crate) fn json(document: &impl Serialize) -> serde_json::Result<String> {
     let text = serde_json::to_string(document)?;
-    // Raw JSON values may have line breaks between their members.
+    // Raw JSON values may have line breaks between their fields.
     Ok(escape_json(&text).replace(['\n', '\r', '\t'], " "))
 }
 
-/// A document as JSON with a line for each member.
+/// A document as JSON with a line for each field.
 ///
 /// # Errors
 /// It has no form in JSON.

@@ -5,7 +5,7 @@ use crate::table::TableId;
 /// Changes in order; applied by [`crate::StateStore::write`].
 #[derive(Debug, Default, Clone)]
 pub struct Batch {
-    /// Keys and values, one behind the other: two allocations for a batch, not two for a row.
+    /// Keys and values, one after the other: two allocations for a batch, not two for a row.
     bytes: Vec<u8>,
     parts: Vec<Part>,
 }

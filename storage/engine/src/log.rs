@@ -286,7 +286,7 @@ impl Inner {
             .unwrap_or_else(|| Arc::new(Group::new(id)));
         let _order = group.order.lock();
         let (next, change) = end(&mut group.tail.lock());
-        // Queued before a new handle can be taken, so that its appends come behind.
+        // Queued before a new handle can be taken, so that its appends come later.
         self.queue.push(Operation {
             group: Arc::clone(&group),
             change,

@@ -51,7 +51,7 @@ pub struct LogOptions {
     pub cache_bytes: usize,
     /// Capacity of the flusher's queue; when it is full, changes block (back-pressure).
     pub queue_bytes: usize,
-    /// Whether the files are thrown away when the process ends, as in a simulation. They are not preallocated
+    /// Whether the files are thrown away when the process exits, as in a simulation. They are not preallocated
     /// then, and closing flushes nothing.
     pub disposable: bool,
 }

@@ -131,7 +131,7 @@ fn find_torn_write(file: PathBuf, contents: Contents) -> Result<Option<TornWrite
             length,
         })),
         End::Damaged => Err(EngineError::damaged(format!(
-            "a record of {} is not as it was written",
+            "a record of {} is damaged",
             file.display()
         ))),
     }
@@ -164,7 +164,7 @@ impl TornWrite {
         tracing::warn!(
             file = %self.file.display(),
             bytes = self.length - self.begin,
-            "cut off a write that was never finished, as a crash or a power cut leaves it"
+            "truncated a torn write, as left by a crash or a power cut"
         );
         Ok(())
     }

@@ -58,7 +58,7 @@ pub(crate) fn copy_files(from: &Path, to: &Path) {
     }
 }
 
-/// Copies of a database as a power cut may leave them: of what was written to a file behind `synced`, each lacks other
+/// Copies of a database as a power cut may leave them: of what was written to a file after `synced`, each lacks other
 /// pages. First it is one page after the other, then some and all of them.
 pub(crate) fn torn_writes(file: &Path, synced: usize) -> impl Iterator<Item = TempDir> {
     let whole = fs::read(file).unwrap();

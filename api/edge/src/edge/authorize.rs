@@ -23,7 +23,7 @@ pub struct Principal {
     needed: Permissions,
     /// Which of the policy's keys signed it.
     key: KeyFingerprint,
-    /// When the token that came with the request runs out.
+    /// When the token that came with the request expires.
     expires_at: Timestamp,
 }
 
@@ -55,7 +55,7 @@ impl Edge {
         })
     }
 
-    /// For how long the token of a request is still valid; zero once it has run out.
+    /// For how long the token of a request is still valid; zero once it has expired.
     pub fn token_left(&self, principal: &Principal) -> Duration {
         principal.expires_at.since(self.now())
     }
@@ -74,7 +74,7 @@ impl Edge {
     }
 
     /// Whether a request that goes on for long may still do so: its policy has the key that signed it and
-    /// the permission that it needs. The token may have run out meanwhile: one that has an end of its own, such as an
+    /// the permission that it needs. The token may have expired meanwhile: one that has an end of its own, such as an
     /// export, comes to it.
     ///
     /// # Errors

@@ -56,14 +56,14 @@ fn without_tls(opening: Opening) -> String {
         }
         Opening::Plain(protocol) => {
             format!(
-                "the client speaks {protocol} without TLS, which this port wants; switch TLS on there"
+                "the client speaks {protocol} without TLS, which this port requires; enable TLS in the client"
             )
         }
         Opening::OldSsl => {
             "the client begins with SSL 2; TLS 1.2 is the oldest that is served".to_owned()
         }
         Opening::Tls(_) | Opening::Other => {
-            "the client does not speak TLS, which this port wants".to_owned()
+            "the client does not speak TLS, which this port requires".to_owned()
         }
     }
 }
@@ -75,9 +75,9 @@ fn incompatible(reason: &PeerIncompatible, reads: Certificates) -> Option<String
         Reason::NoCipherSuitesInCommon | Reason::NoSignatureSchemesInCommon => {
             match (reads.rsa, reads.ecdsa) {
                 (true, false) => {
-                    format!("the client takes RSA certificates only, and this node has none: {MAKE_RSA}")
+                    format!("the client accepts RSA certificates only, and this node has none: {MAKE_RSA}")
                 }
-                (false, true) => "the client takes ECDSA certificates only, and this node has none: \
+                (false, true) => "the client accepts ECDSA certificates only, and this node has none: \
                      `roost pki issue server` makes one"
                     .to_owned(),
                 _ => "the client knows no cipher suite and no signature that this hub has: ECDHE with AES-GCM or \
@@ -105,27 +105,27 @@ fn incompatible(reason: &PeerIncompatible, reads: Certificates) -> Option<String
 fn refused(alert: AlertDescription) -> Option<String> {
     let told = match alert {
         AlertDescription::UnknownCA => {
-            "the client does not trust the authority that signed this node's certificate (alert unknown_ca); give \
-             it the authority's certificate"
+            "the client does not trust the CA that signed this node's certificate (alert unknown_ca); give \
+             it the CA's certificate"
         }
         AlertDescription::DecryptError => {
-            "the client does not trust the authority that signed this node's certificate, but another one of the \
+            "the client does not trust the CA that signed this node's certificate, but another one of the \
              same name (alert decrypt_error), such as that of an earlier `roost dev`; give it this one's certificate"
         }
         AlertDescription::CertificateExpired => {
-            "the client takes this node's certificate for expired or not yet valid (alert certificate_expired); \
-             look at the certificate's end, and at the client's clock"
+            "the client considers this node's certificate expired or not yet valid (alert certificate_expired); check \
+             its expiry date, and the client's clock"
         }
         AlertDescription::BadCertificate => {
-            "the client refuses this node's certificate (alert bad_certificate), most often because the name that \
-             it dials does not stand in it: `roost pki issue server --dns … --ip …` has to name all of them"
+            "the client refuses this node's certificate (alert bad_certificate), most often because it does not \
+             cover the name that the client dials: `roost pki issue server --dns … --ip …` has to name all of them"
         }
         AlertDescription::CertificateUnknown => {
             "the client refuses this node's certificate (alert certificate_unknown), most often because it does \
-             not trust its authority, or dials a name that does not stand in it"
+             not trust its CA, or dials a name that the certificate does not cover"
         }
         AlertDescription::UnsupportedCertificate => {
-            "the client cannot read this node's certificate, or that of its authority (alert \
+            "the client cannot read this node's certificate, or that of its CA (alert \
              unsupported_certificate)"
         }
         AlertDescription::ProtocolVersion => {

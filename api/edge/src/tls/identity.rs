@@ -80,7 +80,7 @@ impl Identity {
         let (_, certificate) = X509Certificate::from_der(own).map_err(|error| error.to_string())?;
         if certificate.version() != X509Version::V3 {
             return Err(
-                "it is of X.509 version 1, which says for no host what it is; sign it again with \
+                "it is of X.509 version 1, which cannot name a host; sign it again with \
                  `-extfile FILE`, where FILE has the line `subjectAltName = DNS:hub.example.com`"
                     .to_owned(),
             );

@@ -13,7 +13,7 @@ use rustls::sign::SigningKey;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     #[error(
-        "it has a passphrase, which a node cannot ask for: `openssl pkey -in KEY -out NEW` takes it off"
+        "it has a passphrase, which a node cannot ask for: `openssl pkey -in KEY -out NEW` removes it"
     )]
     Passphrase,
     #[error("it holds a certificate and no key; the key is in another file")]
@@ -21,7 +21,7 @@ pub enum InvalidKey {
     #[error("it holds a public key; the private one is in another file")]
     Public,
     #[error(
-        "it is a PKCS #12 file (.pfx, .p12): `openssl pkcs12 -nodes -nocerts` takes the key out"
+        "it is a PKCS #12 file (.pfx, .p12): `openssl pkcs12 -nodes -nocerts` extracts the key"
     )]
     KeyStore,
     #[error("there is no private key in it, neither as PEM nor as DER")]

@@ -75,7 +75,7 @@ impl ServerTls {
     pub fn reload(&self) -> Result<(), TlsError> {
         let read = Presented::read(&self.files);
         let presented = read.inspect_err(|_| metrics::certificate_reload_failed())?;
-        presented.report("serving with the certificate that was read again");
+        presented.report("serving with the reloaded certificate");
         metrics::certificate_reloaded();
         self.current.node.store(Arc::new(presented));
         Ok(())

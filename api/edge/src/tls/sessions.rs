@@ -6,7 +6,7 @@ use rustls::server::{ServerSessionMemoryCache, StoresServerSessions};
 
 /// How many are remembered.
 const SESSIONS: usize = 10_000;
-/// Bytes of the longest one. It holds the certificates that the client has shown, and strangers may show any.
+/// Bytes of the longest one. It holds the certificates that the client has shown, and unauthenticated clients may present any.
 const LONGEST: usize = 4096;
 
 /// All but the long ones, whose clients do a full handshake again.

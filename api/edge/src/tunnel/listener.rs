@@ -46,7 +46,7 @@ fn remove_socket(path: &Path) -> io::Result<()> {
         Ok(found) if found.file_type().is_socket() => fs::remove_file(path),
         Ok(_) => Err(io::Error::new(
             ErrorKind::AlreadyExists,
-            "there is a file that is no socket",
+            "the path exists and is not a socket",
         )),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),

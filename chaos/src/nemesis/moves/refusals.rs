@@ -46,7 +46,7 @@ pub(super) async fn run(site: &mut Site) -> anyhow::Result<()> {
     assert_refused(
         site,
         &["hub", "address", "remove", HUB, &spare],
-        "is no address of the hub",
+        "is not a floating IP of the hub",
     )
     .await?;
     let away = site.elsewhere()[0].to_string();

@@ -16,7 +16,7 @@ use crate::shared::Cluster;
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// An address of a hub, as its holder reports it.
+/// A floating IP, as its holder reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AddressStatus {

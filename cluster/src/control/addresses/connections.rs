@@ -117,6 +117,6 @@ pub(super) async fn tickle(
     };
     metrics::connections_tickled(connections.len());
     if let Err(error) = daemon.tickle(ip, connections).await {
-        tracing::warn!(address = %ip, %error, "idle clients of the former holder cannot be told that it is gone");
+        tracing::warn!(address = %ip, %error, "cannot send tickle ACKs to the former holder's idle clients");
     }
 }

@@ -55,7 +55,7 @@ impl Cluster {
             }
         };
         if timeout(HAND_OVER_TIMEOUT, handed_over).await.is_err() {
-            tracing::warn!("stopping without having handed every address over");
+            tracing::warn!("stopping before every floating IP was handed over");
         }
     }
 }
@@ -155,7 +155,7 @@ impl Shared {
             return Err(rejection.into());
         }
         let (hub, from) = (meta.hub_label(record.unit), record.holder);
-        tracing::info!(hub, address = %ip, "an address moves from node {from} to node {to}: {why}");
+        tracing::info!(hub, address = %ip, "a floating IP moves from node {from} to node {to}: {why}");
         Ok(())
     }
 
@@ -230,12 +230,12 @@ async fn replace_once(shared: &Shared, group: &Group, meta: &MetaState) {
         }
         let why = match states.get(ip) {
             Some(AddressState::Unable(reason)) => reason,
-            _ if lost.get(&holder) == Some(&true) => "a majority has lost it",
+            _ if lost.get(&holder) == Some(&true) => "a majority cannot reach it",
             _ => continue,
         };
         // It is tried again, and `roost cluster status` names the address meanwhile.
         if let Err(error) = shared.replace_holder(*ip, *record, why).await {
-            tracing::debug!(address = %ip, %error, "an address cannot get another holder");
+            tracing::debug!(address = %ip, %error, "cannot assign another holder to a floating IP");
         }
     }
 }

@@ -76,7 +76,7 @@ impl Holder {
         let released = self.daemon.release(self.ip).await == Ok(true);
         self.lease.released.send_replace(Some(released));
         if released {
-            tracing::info!(hub = self.hub, address = %self.ip, "this node has let an address go");
+            tracing::info!(hub = self.hub, address = %self.ip, "this node has released a floating IP");
         }
         // It stays listed while the meta state names it, so that it does not begin again.
         self.no_longer_named().await;
@@ -230,18 +230,18 @@ impl Holder {
         let (hub, address) = (&self.hub, self.ip);
         match &state {
             AddressState::Able | AddressState::Taking => {}
-            AddressState::Held => tracing::info!(hub, %address, "this node holds an address"),
+            AddressState::Held => tracing::info!(hub, %address, "this node holds a floating IP"),
             AddressState::Unable(reason) => {
-                tracing::warn!(hub, %address, "this node cannot hold an address: {reason}")
+                tracing::warn!(hub, %address, "this node cannot hold a floating IP: {reason}")
             }
             AddressState::Occupied(conflicting_host)
             | AddressState::Contested(conflicting_host) => {
-                tracing::error!(hub, %address, stranger = conflicting_host, "another machine answers for an address of the hub");
+                tracing::error!(hub, %address, stranger = conflicting_host, "address conflict: another machine answers for a floating IP of the hub");
             }
         }
     }
 }
 
 fn no_quorum() -> KeeperError {
-    KeeperError("no majority of the nodes renews its right".to_owned())
+    KeeperError("cannot renew the address lease: no quorum".to_owned())
 }

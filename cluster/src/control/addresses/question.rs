@@ -37,7 +37,7 @@ enum Question {
     Probe(IpAddr),
 }
 
-/// A voter's word on a node's addresses.
+/// The leases that a voter grants to a node.
 #[derive(Debug, Encode, Decode)]
 pub(super) struct Grants {
     /// See [`Shared::meta_membership`].
@@ -154,7 +154,7 @@ pub(crate) async fn answer(
     let (_, question) =
         codec::decode(VERSION, &question).map_err(|error| refused(MALFORMED, error))?;
     let answer = match question {
-        // A crash takes back what was applied. A node whose own start is applied has all that it ever answered by.
+        // Grant no lease until the log is replayed: older state could name a former holder.
         Question::Grants if !announced(shared) => {
             return Err(refused(NOT_READY, "the node is starting"));
         }

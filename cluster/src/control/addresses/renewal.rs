@@ -1,4 +1,4 @@
-//! Begins and ends a node's leases as the meta state says, and renews their leases with the voters.
+//! Begins and ends a node's leases as the meta state says, and renews them with the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -24,7 +24,7 @@ const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(10);
 const INITIAL_RETRY_PERIOD: Duration = Duration::from_secs(1);
 
 impl Cluster {
-    /// Lets this node hold addresses of hubs. Call it once, when the node's listeners are up.
+    /// Lets this node hold floating IPs. Call it once, when the node's listeners are up.
     pub fn hold_addresses(&self, daemon: Arc<dyn AddressKeeper>) {
         if self.shared.addresses.daemon.set(daemon.clone()).is_ok() {
             self.shared.spawn(run(self.shared.clone(), daemon));

@@ -33,7 +33,7 @@ impl Reading {
         out.freeze()
     }
 
-    /// A later release may tell more behind it.
+    /// A later release may append more fields.
     pub(super) fn decode(mut bytes: Bytes) -> Result<Reading, Malformed> {
         Ok(Reading {
             uptime: Duration::from_millis(bytes.try_get_u64_le()?),

@@ -44,7 +44,7 @@ impl ClockSkewWarnings {
             match self.next_warning(*node, *offset, now) {
                 Some(Warning::Skewed) => warn(*node, *offset),
                 Some(Warning::Recovered) => {
-                    tracing::info!(%node, "the node's clock is right again")
+                    tracing::info!(%node, "the node's clock is in sync again")
                 }
                 None => {}
             }
@@ -73,7 +73,7 @@ impl ClockSkewWarnings {
 
 fn warn(node: NodeId, offset: i64) {
     let by = distance(offset);
-    const ADVICE: &str = "nothing is dated by it; look at its NTP";
+    const ADVICE: &str = "no timestamp is taken from it; check its NTP";
     match offset.unsigned_abs() > SERIOUS_SKEW_MS {
         true => tracing::error!("the clock of node {node} is {by} the cluster's time: {ADVICE}"),
         false => tracing::warn!("the clock of node {node} is {by} the cluster's time: {ADVICE}"),

@@ -85,7 +85,7 @@ fn erase_deleted_hubs(storage: &Storage, meta: &MetaState) -> io::Result<()> {
 pub(super) async fn stored_hubs(shared: &Shared) -> BTreeSet<UnitId> {
     let state = shared.storage.state.clone();
     let stored = blocking::run(move || roost_partition::stored_units(&state)).await;
-    // A database that cannot be read ends the node elsewhere.
+    // A database that cannot be read makes the node exit elsewhere.
     stored.into_iter().flatten().flatten().collect()
 }
 

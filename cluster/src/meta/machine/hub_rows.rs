@@ -109,7 +109,7 @@ impl Rows<'_> {
     }
 }
 
-/// The keys behind that of the head row.
+/// The keys after that of the head row.
 fn range(group: GroupId) -> (Vec<u8>, [u8; 4]) {
     let from = [&group.0.to_be_bytes()[..], &[0]].concat();
     (from, (group.0 + 1).to_be_bytes())

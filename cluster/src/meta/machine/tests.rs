@@ -44,7 +44,7 @@ const NAMES: &[u8] = b"\x09hub.local\x01\x0810.0.0.1";
 /// Changes of twins and of the registry.
 const EVENTS: u8 = 0b110;
 
-/// Policies, authorities, revision and consumer groups.
+/// Policies, CAs, revision and consumer groups.
 fn access_bytes() -> Vec<u8> {
     let mut bytes = b"\x01\x01p\x01p".to_vec();
     bytes.push(16);
@@ -52,7 +52,7 @@ fn access_bytes() -> Vec<u8> {
     bytes.push(16);
     bytes.extend([0xbb; 16]);
     bytes.push(1); // the policy's permissions
-    bytes.extend([0, 5]); // authorities, revision
+    bytes.extend([0, 5]); // CAs, revision
     bytes.extend(b"\x01\x01g");
     bytes
 }
@@ -201,7 +201,7 @@ fn rows_and_commands_keep_their_bytes() {
     assert_eq!(read_command(&bytes), configure(few.configuration));
 }
 
-/// A cluster that was not told to go on writes what the first release reads.
+/// A cluster that was not told to go on writes what release 0.1 reads.
 #[test]
 fn the_level_is_written_from_the_second_one_on() {
     let mut raised = row(settings());

@@ -1,4 +1,4 @@
-//! The rules for the addresses of hubs: each belongs to one hub, and names one holder at a time.
+//! The rules for floating IPs: each belongs to one hub, and names one holder at a time.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -1,6 +1,6 @@
 //! Writes the state in the layout of its level, and reads that of any version.
 //!
-//! At the first level the bytes are those of the first release, which can take snapshots of them and open them
+//! At the first level the bytes are those of release 0.1, which can take snapshots of them and open them
 //! again.
 
 use bincode::de::Decoder;

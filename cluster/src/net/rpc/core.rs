@@ -32,7 +32,7 @@ pub(crate) struct Core {
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// The connections that peers dialed, one per peer and lane.
     pub(crate) accepted: Mutex<BTreeMap<(NodeId, Lane), Arc<Connection>>>,
-    /// When the certificates run out with which peers connected.
+    /// When the certificates expire with which peers connected.
     pub(crate) certificates: Mutex<BTreeMap<NodeId, Timestamp>>,
     /// Nodes that are turned away.
     pub(crate) removed: RwLock<BTreeSet<NodeId>>,

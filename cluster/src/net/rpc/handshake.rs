@@ -198,7 +198,7 @@ async fn write_frames(io: &mut Box<dyn ByteStream>, frames: &[Frame]) -> io::Res
     io.flush().await
 }
 
-/// Bytes behind the hello stay in the decoder.
+/// Bytes after the hello stay in the decoder.
 async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), HandshakeError> {
     let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
     let frame = read_frame(io, &mut decoder).await?;

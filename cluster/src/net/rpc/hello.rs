@@ -31,7 +31,7 @@ pub(crate) struct Hello {
     pub(crate) window: u32,
     /// The cluster's name.
     pub(crate) cluster: String,
-    /// Comes in a frame of its own. None from nodes of the first release.
+    /// Comes in a frame of its own. None from nodes of release 0.1.
     pub(crate) identity: Option<ClusterIdentity>,
 }
 

@@ -1,6 +1,6 @@
 //! Which cluster a node belongs to, and what its release knows.
 //!
-//! It follows the hello in a ping, with a mark in the hello's frame. The first release looks at neither and
+//! It follows the hello in a ping, with a mark in the hello's frame. Release 0.1 looks at neither and
 //! sends none, so nodes of both releases link.
 //!
 //! ```text

@@ -256,7 +256,7 @@ impl Link {
         if said.get(address) != Some(&error) {
             tracing::warn!(
                 peer = %self.to, address, lane = self.lane.name(), error,
-                "cannot connect; trying on"
+                "cannot connect; retrying"
             );
             said.insert(address, error);
         }

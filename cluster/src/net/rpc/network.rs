@@ -61,12 +61,12 @@ impl Network {
         self.inner.core.me
     }
 
-    /// The authorities that nodes' certificates are below; none where nodes have no certificates.
+    /// The CAs that nodes' certificates are below; none where nodes have no certificates.
     pub(crate) fn authorities(&self) -> Vec<CertificateDer<'static>> {
         self.inner.core.transport.authorities()
     }
 
-    /// When the certificates of this node and of peers that have connected run out.
+    /// When the certificates of this node and of peers that have connected expire.
     pub(crate) fn certificates(&self) -> BTreeMap<NodeId, Timestamp> {
         let core = &self.inner.core;
         let own = core.transport.certificate();

@@ -10,12 +10,12 @@ pub(super) fn told(error: io::Error) -> io::Error {
     let told = match inner {
         Some(Error::AlertReceived(alert)) => refused(*alert),
         Some(Error::InvalidCertificate(reason)) => refuses(reason),
-        Some(Error::NoCertificatesPresented) => {
-            Some("the peer shows no certificate, so it is no node: only nodes connect to this port")
-        }
-        Some(Error::InvalidMessage(_)) => {
-            Some("the peer does not speak TLS, so it is no node: only nodes connect to this port")
-        }
+        Some(Error::NoCertificatesPresented) => Some(
+            "the peer presents no certificate, so it is not a node: only nodes connect to this port",
+        ),
+        Some(Error::InvalidMessage(_)) => Some(
+            "the peer does not speak TLS, so it is not a node: only nodes connect to this port",
+        ),
         _ if error.kind() == io::ErrorKind::UnexpectedEof => {
             Some("the peer closed the connection during the TLS handshake")
         }
@@ -31,11 +31,11 @@ pub(super) fn told(error: io::Error) -> io::Error {
 fn refused(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateExpired => {
-            "the peer takes this node's certificate for expired: look at the certificate's end, and at the clocks of \
+            "the peer considers this node's certificate expired: check its expiry date, and the clocks of \
              both machines"
         }
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-            "the peer does not trust the authority of this node's certificate: its `ca` file has to hold it"
+            "the peer does not trust the CA of this node's certificate: its `ca` file must contain it"
         }
         AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => {
             "the peer refuses this node's certificate: see its log, and whether the certificate is of this node's id"
@@ -48,16 +48,16 @@ fn refused(alert: AlertDescription) -> Option<&'static str> {
 fn refuses(reason: &CertificateError) -> Option<&'static str> {
     Some(match reason {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "the peer's certificate has expired: issue it again, or look at the clocks of both machines"
+            "the peer's certificate has expired: reissue it, or check the clocks of both machines"
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "the peer's certificate is not valid yet: look at the clocks of both machines"
+            "the peer's certificate is not valid yet: check the clocks of both machines"
         }
         CertificateError::UnknownIssuer => {
-            "the peer's certificate is of an authority that this node's `ca` file does not hold"
+            "the peer's certificate was issued by a CA that is not in this node's `ca` file"
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "the peer's certificate is that of another node: look at the address, and at the peer's `certificate`"
+            "the peer's certificate is that of another node: check the address, and the peer's `certificate`"
         }
         _ => return None,
     })
@@ -77,7 +77,7 @@ mod tests {
         );
         let ours = told(Error::AlertReceived(AlertDescription::CertificateExpired));
         assert!(
-            ours.starts_with("the peer takes this node's certificate"),
+            ours.starts_with("the peer considers this node's certificate"),
             "{ours}"
         );
     }

@@ -129,7 +129,7 @@ async fn handshake(
         .1
         .peer_certificates()
         .and_then(|chain| chain.first());
-    let certificate = shown.ok_or_else(|| io::Error::other("the peer showed no certificate"))?;
+    let certificate = shown.ok_or_else(|| io::Error::other("the peer presented no certificate"))?;
     let credential = Credential::Certificate(certificate.clone().into_owned());
     Ok(PeerStream::new(stream, credential, remote.to_string()))
 }

@@ -79,7 +79,7 @@ impl NodeTls {
     }
 }
 
-/// Says how long the node can still make links: those that are up stay when its certificate runs out.
+/// Says how long the node can still make links: those that are up stay when its certificate expires.
 fn report(chain: &[CertificateDer<'_>], paths: &CertificatePaths) -> Result<(), TransportError> {
     let own = chain.first().map_or(&[][..], |own| own.as_ref());
     let facts = CertificateFacts::read(own).map_err(bad(&paths.certificate))?;
@@ -95,8 +95,8 @@ fn report(chain: &[CertificateDer<'_>], paths: &CertificatePaths) -> Result<(), 
     if now > facts.not_after {
         tracing::error!(
             not_after = %facts.not_after, %now,
-            "the certificate for links to other nodes has run out by this machine's clock, and they refuse it: issue \
-             it again, or set the clock"
+            "the certificate for links to other nodes has expired by this machine's clock, and they refuse it: reissue \
+             it, or set the clock"
         );
     }
     tracing::info!(

@@ -117,7 +117,7 @@ impl LogStore {
         logs.destroy_group(self.log.id(), ended).map_err(io_error)
     }
 
-    /// Lets the log go on behind a fork, which is ahead of all its entries. Its replica must be closed.
+    /// Lets the log go on after a fork, which is ahead of all its entries. Its replica must be closed.
     pub(crate) async fn continue_after(
         &mut self,
         fork: Position,

@@ -138,7 +138,7 @@ impl RaftServer {
     /// Answers one Raft call.
     ///
     /// `leader_lost` tells whether this node's link to a given node is broken: a voter that lost
-    /// its leader grants votes at once instead of waiting for the lease to run out.
+    /// its leader grants votes at once instead of waiting for the lease to expire.
     pub(crate) async fn call(
         &self,
         kind: u8,
@@ -227,7 +227,7 @@ impl RaftServer {
         let importing = rate.map_or(&self.importing, |_| &self.importing_slowly);
         // The others' senders wait for credit meanwhile, and keep what they are to send from being tidied up.
         let Ok(_turn) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, importing.lock()).await else {
-            return tracing::debug!("a snapshot is to come later: others take long");
+            return tracing::debug!("a snapshot is postponed: others are still being installed");
         };
         if let Err(error) = self.try_snapshot(group, header, stream, rate_of).await {
             tracing::warn!(%error, "a snapshot was not installed");

@@ -40,7 +40,7 @@ pub(crate) struct StateMachine {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Flushed(Arc<AtomicU64>);
 
-/// Makes what is applied durable, which is what lets openraft purge the log behind it.
+/// Makes what is applied durable, which is what lets openraft purge the log up to it.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
     flusher: Arc<Flusher>,

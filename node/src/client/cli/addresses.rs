@@ -12,11 +12,11 @@ const EXAMPLES: &str = "\
 Examples:
   roost addresses --config node.toml     the package has the unit roost-addresses for this
 
-It runs beside the node, with CAP_NET_ADMIN and CAP_NET_RAW, so that the node needs neither. It obeys
-the user in `addresses.user` only, and sets only addresses within `addresses.networks`.
+It runs beside the node, with CAP_NET_ADMIN and CAP_NET_RAW, so that the node needs neither. It
+obeys the user in `addresses.user` only, and sets only addresses within `addresses.networks`.
 `roost hub address` gives hubs their addresses; docs/operations/floating-ips.md has the rest.";
 
-/// Set and announce the addresses of hubs for the node of this machine
+/// Run the address daemon, which sets and announces floating IPs for this machine's node
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AddressesArgs {

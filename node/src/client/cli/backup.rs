@@ -26,7 +26,7 @@ Examples:
   roost backup key backup.key                      prints the public key for --encrypt-to
   roost backup verify hub.backup --key backup.key
 
-A backup holds identities, twins, policies, settings, authorities, consumer groups, checkpoints,
+A backup holds identities, twins, policies, settings, CAs, consumer groups, checkpoints,
 messages, dead letters, feedback, events and routes. All keys of the hub are in it. The nodes'
 certificates and configuration files are not. `roost restore` brings it back.
 
@@ -39,7 +39,7 @@ pub(super) struct BackupArgs {
     #[command(subcommand)]
     command: Option<BackupCommand>,
 
-    /// A file, which is replaced once the backup is whole; a folder; or `-` for standard output
+    /// A file, which is replaced once the backup is complete; a folder; or `-` for standard output
     #[arg(value_name = "TARGET", required = true)]
     to: Option<PathBuf>,
 
@@ -61,7 +61,7 @@ pub(super) struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Read a backup to its end, and tell whether it is whole and what it holds
+    /// Read a backup to its end, and tell whether it is complete and what it holds
     Verify(InputArgs),
     /// Make a secret key for encrypted backups, and print its public key
     Key {
@@ -85,7 +85,7 @@ impl BackupArgs {
         let recipients = recipients.collect::<Result<_, _>>()?;
         ensure!(
             self.rate.is_none_or(|rate| rate.bytes() >= 64 << 10),
-            "--rate is at least 64KiB; a number without a unit means bytes"
+            "--rate must be at least 64KiB; a number without a unit means bytes"
         );
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let file = file_for(self.to.context("name a file or a folder")?, client.host())?;
@@ -115,12 +115,12 @@ impl BackupArgs {
     }
 }
 
-/// In a folder, or behind a `/`, a file whose name sorts by time.
+/// In a folder, or after a `/`, a file whose name sorts by time.
 fn file_for(target: PathBuf, hub: &HubName) -> anyhow::Result<PathBuf> {
     if files::is_standard(&target) {
         ensure!(
             !std::io::stdout().is_terminal(),
-            "a backup is no text: send standard output to a file or a pipe"
+            "a backup is binary: send standard output to a file or a pipe"
         );
     } else if target.is_dir() || target.to_string_lossy().ends_with('/') {
         files::create_folder(&target)?;

@@ -16,7 +16,7 @@ Examples:
   roost c2d send thermostat-1 \"heat\" --message-id 42 --ack full
   roost c2d feedback --wait 1m                     what became of messages sent with --ack
   roost c2d list thermostat-1                      what waits, without taking it
-  roost c2d dead-letters thermostat-1              what was given up, and why
+  roost c2d dead-letters thermostat-1              what was dead-lettered, and why
   roost c2d dead-letters thermostat-1 --resubmit 17
   roost c2d purge thermostat-1";
 

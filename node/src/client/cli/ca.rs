@@ -14,13 +14,13 @@ use crate::output::{Paint, Table, pretty_json, say, tell};
 
 const EXAMPLES: &str = "\
 Examples:
-  roost pki device-ca --pki ./device-pki           an authority of your own
+  roost pki device-ca --pki ./device-pki           a CA of your own
   roost ca add factory device-pki/ca.pem
   roost ca verify factory --pki ./device-pki       proves that its key is yours
   roost pki device-cert thermostat-1 --pki ./device-pki
   roost device create thermostat-1 --x509-ca       it now connects with its certificate
 
-An authority whose key is elsewhere:
+A CA whose key is elsewhere:
   roost ca verify factory                          prints a code
   roost ca verify factory --proof proof.pem        a certificate for that code, signed there
   roost ca crl factory crl.pem                     its revocation list";
@@ -42,7 +42,7 @@ enum CaCommand {
     Delete(DeleteArgs),
 }
 
-/// List the authorities
+/// List the CAs
 #[derive(Debug, Args)]
 struct ListArgs {
     /// Print them as JSON
@@ -53,10 +53,10 @@ struct ListArgs {
     target: TargetArgs,
 }
 
-/// Register an authority, or another certificate for one
+/// Register a CA, or another certificate for one
 #[derive(Debug, Args)]
 struct AddArgs {
-    /// A name for the authority: letters, digits, `-`, `.` and `_`
+    /// A name for the CA: letters, digits, `-`, `.` and `_`
     name: String,
 
     /// Its certificate, PEM or DER
@@ -67,10 +67,10 @@ struct AddArgs {
     target: TargetArgs,
 }
 
-/// Put a revocation list in force; connections of the devices in it are cut
+/// Install a revocation list; connections of the devices in it are cut
 #[derive(Debug, Args)]
 struct CrlArgs {
-    /// The authority
+    /// The CA
     name: String,
 
     /// The list, PEM or DER
@@ -81,10 +81,10 @@ struct CrlArgs {
     target: TargetArgs,
 }
 
-/// Delete an authority; connections of its devices are cut
+/// Delete a CA; connections of its devices are cut
 #[derive(Debug, Args)]
 struct DeleteArgs {
-    /// The authority
+    /// The CA
     name: String,
 
     #[command(flatten)]
@@ -162,7 +162,7 @@ impl ListArgs {
     }
 }
 
-/// Sends a file as it is; the authority as it then is comes back.
+/// Sends a file as it is; the CA as it then is comes back.
 async fn upload(
     target: &TargetArgs,
     method: Method,

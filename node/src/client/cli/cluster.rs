@@ -17,7 +17,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost cluster status                                 status 1 when something is wrong
   roost cluster status --may-stop 2 --wait             before node 2 is restarted
-  roost cluster verify                                 do all copies hold the same?
+  roost cluster verify                                 do all replicas hold the same?
   roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started
   roost cluster remove --id 2                          node 2 is dead or is to be taken away
   roost cluster upgrade                                when all nodes run the new release for good
@@ -46,7 +46,7 @@ enum ClusterCommand {
     Key(key::KeyArgs),
 }
 
-/// Take a running node into the cluster
+/// Add a running node to the cluster
 #[derive(Debug, Args)]
 struct JoinArgs {
     /// Number of the node, never used by another one before
@@ -61,7 +61,7 @@ struct JoinArgs {
     target: TargetArgs,
 }
 
-/// Take a node out of the cluster, dead or alive
+/// Remove a node from the cluster, dead or alive
 #[derive(Debug, Args)]
 struct RemoveArgs {
     /// Number of the node

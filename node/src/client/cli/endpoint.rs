@@ -14,12 +14,12 @@ use members::Members;
 const EXAMPLES: &str = "\
 Examples:
   roost endpoint create http alarms --url https://example.com/hook --signing-key @hook.key
-  roost endpoint create postgresql db --url postgresql://roost@db/iot --password @db.pass --table events
+  roost endpoint create postgresql db --url postgresql://roost@db/iot --password @pw --table events
   roost endpoint create kafka stream --url kafka://broker:9092 --topic telemetry
   roost endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 60
   roost endpoint list                           health, and how much waits
-  roost endpoint show db                        its last error, and the messages that were set aside
-  roost endpoint update db --password @db.pass
+  roost endpoint show db                        its last error and its latest dead letters
+  roost endpoint update db --password @pw
   roost endpoint skip db --event 2-1041         dead-letter a message that holds the others up
   roost endpoint dead-letters db
   roost endpoint resend db                      all of its dead letters, once the cause is mended
@@ -30,7 +30,7 @@ Examples:
 An endpoint gets messages once a route names it: see `roost route`. A secret is given as it is,
 as @FILE, or as - for standard input; the hub never shows it again.";
 
-/// Manage the systems that routes send to, and see how they fare
+/// Manage the systems that routes send to, and see their health
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct EndpointArgs {
@@ -55,8 +55,8 @@ enum EndpointCommand {
     Update {
         #[command(flatten)]
         endpoint: Named,
-        /// Members of its document to remove, such as token
-        #[arg(long, value_name = "MEMBERS", value_delimiter = ',')]
+        /// Fields of its document to remove, such as token
+        #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
         remove: Vec<String>,
         #[command(flatten)]
         members: Box<Members>,
@@ -71,7 +71,7 @@ enum EndpointCommand {
     },
     /// Stop sending; messages wait for as long as retention keeps them
     Pause(OneOrAll),
-    /// Go on sending where it has stopped
+    /// Resume sending where it was paused
     Resume(OneOrAll),
     Skip(dead_letters::SkipArgs),
     DeadLetters(dead_letters::ListArgs),
@@ -240,7 +240,7 @@ impl Named {
         Ok(ServiceClient::new(&self.target.resolve()?)?)
     }
 
-    /// Replaces members of the endpoint; null removes one.
+    /// Replaces fields of the endpoint; null removes one.
     async fn set(&self, changes: &Value) -> anyhow::Result<()> {
         let client = self.client()?;
         let changed = client.change_routing(|all| {

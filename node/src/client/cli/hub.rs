@@ -37,10 +37,11 @@ Several hubs in one cluster (docs/operations/hubs.md):
   roost hub ceiling b.example.com retention.age=7d --connection-string cluster.key
   roost hub delete b.example.com --connection-string cluster.key
 
-A change is in force on all nodes when the command ends, and stays. What the configuration files of
-nodes say counts only when the first hub is created. docs/reference/settings.md explains every setting.";
+A change is in force on all nodes when the command ends, and stays. What the configuration files
+of nodes say counts only when the first hub is created. docs/reference/settings.md explains every
+setting.";
 
-/// Create, move, rescue and delete hubs; show and change their settings, certificate and addresses
+/// Create, move, rescue and delete hubs; show and change their settings, certificate and floating IPs
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct HubArgs {

@@ -59,7 +59,7 @@ impl ImportArgs {
         if !imported.passed_over.is_empty() {
             let parts = imported.passed_over.join(" and ");
             let parts = one_line(&parts);
-            eprintln!("the file's {parts} are about no devices, and were not imported");
+            eprintln!("the file's {parts} do not describe devices, and were not imported");
         }
         let keys = match imported.new_keys {
             0 => None,

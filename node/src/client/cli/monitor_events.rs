@@ -55,7 +55,7 @@ pub(super) struct MonitorEventsArgs {
     #[arg(long, short)]
     verbose: bool,
 
-    /// End after so many events
+    /// Exit after this many events
     #[arg(long, value_name = "NUMBER")]
     count: Option<u64>,
 

@@ -32,7 +32,7 @@ For devices with certificates:
   roost pki thumbprint device.pem                         the same for one that you have
   roost pki device-ca --pki ./device-pki --name Factory
   roost pki device-cert thermostat-1 --pki ./device-pki
-  roost pki proof CODE --ca ca.pem --ca-key ca-key.pem    for an authority that other tools made
+  roost pki proof CODE --ca ca.pem --ca-key ca-key.pem    for a CA that other tools made
   roost pki revoke device-pki/thermostat-1.pem --pki ./device-pki
 (then `roost ca add`, `roost ca verify` and `roost ca crl`)
 
@@ -67,7 +67,7 @@ struct DeviceCaArgs {
     #[arg(long, value_name = "DIR", default_value = "device-pki")]
     pki: PathBuf,
 
-    /// The authority's common name
+    /// The CA's common name
     #[arg(long, value_name = "TEXT", default_value = "Device authority")]
     name: String,
 
@@ -75,7 +75,7 @@ struct DeviceCaArgs {
     key: KeyArgs,
 }
 
-/// Sign the proof that a hub asks for: that the authority's key is yours
+/// Sign the proof that a hub asks for: that the CA's key is yours
 #[derive(Debug, Args)]
 struct ProofArgs {
     /// The verification code that the hub gave
@@ -109,11 +109,11 @@ enum IssueCommand {
 
 #[derive(Debug, Args)]
 struct Where {
-    /// Folder of the authority
+    /// Folder of the CA
     #[arg(long, value_name = "DIR", default_value = "pki")]
     pki: PathBuf,
 
-    /// Folder for the new files [default: the authority's]
+    /// Folder for the new files [default: the CA's]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 
@@ -122,7 +122,7 @@ struct Where {
     days: u32,
 }
 
-/// The certificate with which a node shows the other nodes who it is
+/// The certificate with which a node authenticates to other nodes
 #[derive(Debug, Args)]
 struct NodeArgs {
     /// Number of the node

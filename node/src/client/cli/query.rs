@@ -57,7 +57,7 @@ impl QueryArgs {
         };
         let query = match Query::parse(&text) {
             Ok(query) => query,
-            Err(error) => bail!("this is no query:\n{}", error.render(&text)),
+            Err(error) => bail!("invalid query:\n{}", error.render(&text)),
         };
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let most = self.max as usize;

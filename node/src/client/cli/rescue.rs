@@ -27,7 +27,7 @@ Examples:
 
 Only for a cluster whose majority is gone for good: while a lost node can be brought back, that
 loses nothing, and a rescue may. Stop all surviving nodes first. This one becomes a cluster of its
-own, with the longest copy of each partition; all other machines join it under new ids.
+own, with the longest replica of each partition; all other machines join it under new ids.
 If only one hub has lost its quorum, `roost hub rescue` keeps the others serving.";
 
 /// Form a working cluster from what survivors have, when the majority is gone for good
@@ -46,7 +46,7 @@ pub(super) struct RescueArgs {
     #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
     lost: Vec<u64>,
 
-    /// Partitions that go on although no survivor has a whole copy of them: 3 of the first hub, HUB/3 of any
+    /// Partitions that go on although no survivor has a complete replica of them: 3 of the first hub, HUB/3 of any
     #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost", value_parser = AcceptedLoss::parse)]
     accept_loss: Vec<AcceptedLoss>,
 
@@ -110,7 +110,7 @@ impl RescueArgs {
             .context("nothing was rescued")?;
         let (me, before) = (config.cluster.node_id, before.display());
         say!(
-            "{}: node {me} is a cluster of its own, and has the only copy",
+            "{}: node {me} is a cluster of its own, and has the only replica",
             Paint::stdout().good("rescued")
         );
         say!("  1. start it, and take a backup of each hub");
@@ -141,7 +141,7 @@ impl RescueArgs {
         };
         ensure!(
             incomplete.iter().all(is_accepted),
-            "there is no whole copy of some partitions, with their devices and events: restore a backup, bring \
+            "there is no complete replica of some partitions, with their devices and events: restore a backup, bring \
              another survivor's folder with --with, or give them up with --accept-loss {}",
             list(
                 incomplete
@@ -212,14 +212,15 @@ fn inventory(rescue: &Rescue) -> Table {
             |(hub, id)| format!("partition {}", partition_name(rescue, hub, id)),
         );
         if replicas.is_empty() {
-            table.row([&group, "-", "-", "-", "everything: there is no copy"].map(str::to_owned));
+            table
+                .row([&group, "-", "-", "-", "everything: there is no replica"].map(str::to_owned));
         }
         for (place, replica) in replicas.into_iter().enumerate() {
             let lacks = match replica.completeness {
                 _ if place > 0 => "(not taken)",
                 Completeness::Led => "nothing, unless another leader followed it",
                 Completeness::Followed => "what the others acknowledged later",
-                Completeness::Partial => "anything: the copy was not whole",
+                Completeness::Partial => "anything: the replica was not complete",
             };
             let written = replica
                 .written_at

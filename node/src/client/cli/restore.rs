@@ -34,9 +34,11 @@ Examples:
   roost restore b.backup --cluster --name trial.example.com --pause-routes
 
 With --config, hubs are restored on one node of a new cluster, before any of its nodes runs. Start
-that node first. The peers in its configuration start with empty folders and are sent their replicas.
+that node first. The peers in its configuration start with empty folders and are sent their
+replicas.
 
-With --cluster, the hub is added to a running cluster, which needs the cluster key. Its name must be free.
+With --cluster, the hub is added to a running cluster, which needs the cluster key. Its name must
+be free.
 
 A restored hub's routes send to their endpoints at once, unless --pause-routes is given.
 
@@ -148,7 +150,7 @@ impl RestoreArgs {
         );
         say!(
             "Start this node first, then its peers with empty folders: `roost cluster status --wait` ends\n\
-             when all have their copies. Keys are those of the backup: replace again what was replaced since."
+             when all have their replicas. Keys are those of the backup: replace again what was replaced since."
         );
         if !self.further.is_empty() {
             say!(
@@ -206,7 +208,7 @@ impl RestoreArgs {
             Ok(())
         })?;
         let mut identities = BTreeMap::new();
-        // A partition's twins come behind its identities.
+        // A partition's twins come after its identities.
         for (_, row) in wanted {
             if let Some(record) = row.identity()? {
                 let twin = Twin::default();

@@ -91,13 +91,13 @@ struct Members {
     /// Where its messages go
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
-    /// DeviceMessages (at first), TwinChangeEvents, DeviceLifecycleEvents or DeviceConnectionStateEvents
+    /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents or DeviceConnectionStateEvents
     #[arg(long, visible_alias = "source", value_name = "SOURCE")]
     source_type: Option<RouteSource>,
-    /// Which messages it takes; all at first
+    /// Which messages it takes; all by default
     #[arg(long, allow_hyphen_values = true)]
     condition: Option<String>,
-    /// Whether it takes any; true at first
+    /// Whether it takes any; true by default
     #[arg(long, value_name = "true|false")]
     enabled: Option<bool>,
 }
@@ -201,7 +201,7 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
         false => "",
     };
     bail!(
-        "the condition has a fault in {error}\n  {}\n  {indent}{marks}{hint}",
+        "invalid condition in {error}\n  {}\n  {indent}{marks}{hint}",
         one_line(&line)
     )
 }

@@ -57,7 +57,7 @@ impl Supervisor {
         for (&id, node) in &supervisor.nodes {
             let spawned = process::spawn(node).and_then(|child| {
                 child.id().map(|pid| (child, pid)).ok_or_else(|| {
-                    std::io::Error::other("the process ended before it could be looked at")
+                    std::io::Error::other("the process exited before it could be inspected")
                 })
             });
             match spawned {
@@ -126,7 +126,7 @@ impl Supervisor {
                     };
                     note!(
                         "{} ({how}); start it again: {}\n",
-                        paint.bad(format!("node {id} ended")),
+                        paint.bad(format!("node {id} exited")),
                         restart_command(&node.config)
                     );
                     self.events

@@ -17,7 +17,7 @@ use super::key::{self, KeyKind};
 use super::{PkiError, node_name};
 use crate::files::{self, Access};
 
-/// How long an authority is valid: as long as a cluster may live without new trust in every device.
+/// How long a CA is valid: as long as a cluster may live without new trust in every device.
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(20 * 365 * 24 * 60 * 60);
 
 /// Certificates are valid from a day before they are made, for devices whose clock is behind.
@@ -36,7 +36,7 @@ pub(crate) struct Authority {
 }
 
 impl Authority {
-    /// Makes an authority called `name` in `folder`, with a key of this kind.
+    /// Makes a CA called `name` in `folder`, with a key of this kind.
     ///
     /// # Errors
     /// There is one already; the folder cannot be written.
@@ -44,7 +44,7 @@ impl Authority {
         Self::create_with(folder, name, kind, BasicConstraints::Constrained(0))
     }
 
-    /// Makes an authority for the certificates of devices, which may have intermediates below it.
+    /// Makes a CA for the certificates of devices, which may have intermediates below it.
     ///
     /// # Errors
     /// As for [`Authority::create`].
@@ -89,7 +89,7 @@ impl Authority {
         })
     }
 
-    /// Reads the authority in `folder`.
+    /// Reads the CA in `folder`.
     ///
     /// # Errors
     /// There is none, or its files are damaged.
@@ -101,7 +101,7 @@ impl Authority {
         Self::from_files(&certificate, &folder.join(KEY_FILE))
     }
 
-    /// The authority with this certificate and key, PEM or DER, whichever tool has made them.
+    /// The CA with this certificate and key, PEM or DER, whichever tool has made them.
     ///
     /// # Errors
     /// A file cannot be read or used; they do not go together.
@@ -128,12 +128,12 @@ impl Authority {
         })
     }
 
-    /// The same authority, whose certificates have keys of this kind from now on.
+    /// The same CA, whose certificates have keys of this kind from now on.
     pub(crate) fn with_keys(self, keys: KeyKind) -> Self {
         Self { keys, ..self }
     }
 
-    /// The authority in `folder`, made now when there is none.
+    /// The CA in `folder`, made now when there is none.
     ///
     /// # Errors
     /// As for [`Authority::load`] and [`Authority::create`].
@@ -195,7 +195,7 @@ impl Authority {
         self.sign(server(names, lifetime)?, &key::read(key)?)
     }
 
-    /// A certificate with which a device, or whoever proves possession of the authority, shows that it
+    /// A certificate with which a device, or whoever proves possession of the CA, shows that it
     /// is `common_name`.
     ///
     /// # Errors

@@ -17,9 +17,9 @@ pub(crate) enum PkiError {
     Key { path: PathBuf, reason: String },
     #[error("cannot use the certificate {}: {reason}", path.display())]
     Certificate { path: PathBuf, reason: String },
-    #[error("`{0}` cannot stand in a certificate")]
+    #[error("`{0}` is not allowed in a certificate")]
     Name(String),
-    #[error("{} exists already; a new authority would make every certificate and device of the old one useless", .0.display())]
+    #[error("{} exists already; a new CA would make every certificate and device of the old one useless", .0.display())]
     Exists(PathBuf),
     #[error("there is no certificate authority in {}; `roost pki init --pki {}` makes one", .0.display(), .0.display())]
     Missing(PathBuf),

@@ -1,4 +1,4 @@
-//! A certificate and its key, fresh from the authority, and the names that it may carry.
+//! A certificate and its key, fresh from the CA, and the names that it may carry.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -31,7 +31,7 @@ impl Issued {
     /// SHA-1 and SHA-256 of the certificate, as an identity's record has them.
     ///
     /// # Errors
-    /// Never for what an authority has issued.
+    /// Never for what a CA has issued.
     pub(crate) fn thumbprints(&self) -> Result<[String; 2], InvalidPem> {
         let der = certificates_from(self.certificate.as_bytes())?;
         Ok(thumbprints(der.first().map_or(&[], Vec::as_slice)))

@@ -1,4 +1,4 @@
-//! The certificates that an authority for devices has revoked, in a file beside its key.
+//! The certificates that a CA for devices has revoked, in a file beside its key.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +24,7 @@ pub(crate) struct Revoked {
 }
 
 impl Revoked {
-    /// Reads the certificates that the authority in `folder` has revoked so far.
+    /// Reads the certificates that the CA in `folder` has revoked so far.
     ///
     /// # Errors
     /// The file is damaged.
@@ -36,16 +36,16 @@ impl Revoked {
         Ok(toml::from_str(&files::read(&path)?)?)
     }
 
-    /// Adds a certificate of the authority, PEM or DER, from a file; false when it was in already.
+    /// Adds a certificate of the CA, PEM or DER, from a file; false when it was in already.
     ///
     /// # Errors
-    /// The file holds no certificate, or one of another authority, whose list has to name it.
+    /// The file holds no certificate, or one of another CA, whose list has to name it.
     pub(crate) fn add(&mut self, file: &Path, authority: &Authority) -> anyhow::Result<bool> {
         let revoked = facts(file)?;
         let own = facts(authority.certificate_file())?;
         anyhow::ensure!(
             revoked.issuer == own.subject,
-            "{} was issued by \"{}\", and this authority is \"{}\"; --pki names the folder of another one",
+            "{} was issued by \"{}\", and this CA is \"{}\"; --pki names the folder of another one",
             file.display(),
             revoked.issuer,
             own.subject

@@ -80,7 +80,7 @@ impl Hosts {
 
 impl ServiceClient {
     /// # Errors
-    /// The connection string is a device's; the authority's file is unusable.
+    /// The connection string is a device's; the CA's file is unusable.
     pub(crate) fn new(target: &Target) -> Result<Self, ServiceError> {
         let mut builder = reqwest::Client::builder()
             .connect_timeout(CONNECT_TIMEOUT)

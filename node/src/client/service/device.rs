@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{ServiceClient, ServiceError};
 
-/// A device or module identity; the members that the commands show, and all of it as it came.
+/// A device or module identity; the fields that the commands show, and all of it as it came.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(from = "Value")]
 pub(crate) struct Device {
@@ -42,7 +42,7 @@ impl From<Value> for Device {
 }
 
 impl Device {
-    /// A member of the document as text; the empty text when it is missing or null.
+    /// A field of the document as a string; empty when it is missing or null.
     pub(crate) fn text(&self, member: &str) -> &str {
         self.document
             .get(member)

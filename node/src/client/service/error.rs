@@ -137,7 +137,7 @@ impl Refusal {
             && path.starts_with("/admin/")
         {
             let release = match path {
-                "/admin/cluster/upgrade" => "the first release (0.1)",
+                "/admin/cluster/upgrade" => "release 0.1",
                 _ => "an earlier release",
             };
             self.text = format!(
@@ -185,7 +185,7 @@ impl std::fmt::Display for Refusal {
             (401, None) if self.text.contains("cluster key") => Ok(()),
             (401, Some(slow)) => write!(
                 f,
-                "; this machine's clock is {} behind the hub's: set it right",
+                "; this machine's clock is {} behind the hub's: correct it",
                 minutes(slow)
             ),
             (401, None) => {

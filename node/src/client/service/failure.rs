@@ -15,29 +15,29 @@ const PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_prox
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Failure {
     #[error(
-        "shows a certificate of an unknown authority; give the authority's, or the server's own, with --ca FILE"
+        "presents a certificate of an unknown CA; give the CA's, or the server's own, with --ca FILE"
     )]
     UnknownAuthority,
-    #[error("shows a certificate that none of those in {} has signed; is it the hub's authority?", .0.display())]
+    #[error("presents a certificate that none of those in {} has signed; is it the hub's CA?", .0.display())]
     OtherAuthority(PathBuf),
-    #[error("shows a certificate that is not for this name, but for {0}")]
+    #[error("presents a certificate that is not for this name, but for {0}")]
     OtherName(String),
-    #[error("shows a certificate that has expired on {}; this machine's clock says {}", second(.not_after), second(.now))]
+    #[error("presents a certificate that has expired on {}; this machine's clock says {}", second(.not_after), second(.now))]
     Expired {
         not_after: Timestamp,
         now: Timestamp,
     },
     #[error(
-        "shows a certificate that is valid from {} on, and this machine's clock says {}: it is probably slow",
+        "presents a certificate that is valid from {} on, and this machine's clock says {}: it is probably slow",
         second(.not_before), second(.now)
     )]
     NotYetValid {
         not_before: Timestamp,
         now: Timestamp,
     },
-    #[error("shows a certificate that names no host; make one with a subjectAltName")]
+    #[error("presents a certificate that names no host; make one with a subjectAltName")]
     NoNames,
-    #[error("shows a certificate that cannot be used: {0}")]
+    #[error("presents a certificate that cannot be used: {0}")]
     Certificate(String),
     #[error(
         "speaks no TLS at this port; the hub's HTTPS port is 443 unless it is configured otherwise"
@@ -84,7 +84,7 @@ fn certificate(why: &CertificateError, ca: Option<&Path>) -> Failure {
             now: timestamp(*time),
         },
         _ if told.contains("UnsupportedCertVersion") => Failure::NoNames,
-        // A server that shows an authority's certificate has signed it itself.
+        // A server that shows a CA's certificate has signed it itself.
         CertificateError::UnknownIssuer => unknown(ca),
         _ if told.contains("CaUsedAsEndEntity") => unknown(ca),
         _ => Failure::Certificate(told),

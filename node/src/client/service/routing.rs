@@ -65,7 +65,7 @@ impl RoutingDocument {
         list.with_context(|| format!("the hub's routing has no {pointer}"))
     }
 
-    /// The place in a list of the entry whose `member` is `name`, in any case.
+    /// The index in a list of the entry whose `member` is `name`, in any case.
     pub(crate) fn place(
         &mut self,
         pointer: &str,
@@ -159,7 +159,7 @@ impl RoutingDocument {
     }
 }
 
-/// Empty if the member is no text.
+/// Empty if the field is not a string.
 pub(crate) fn text_of<'v>(entry: &'v Value, member: &str) -> &'v str {
     entry[member].as_str().unwrap_or_default()
 }

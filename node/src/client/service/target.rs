@@ -25,7 +25,7 @@ pub(crate) struct TargetArgs {
     )]
     pub(crate) connection_string: Option<String>,
 
-    /// File of the authority to trust, or of the server's own certificate [default: the development cluster's, else
+    /// File of the CA to trust, or of the server's own certificate [default: the development cluster's, else
     /// the system's]
     #[arg(long, value_name = "FILE", env = "ROOST_CA", value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) ca: Option<PathBuf>,

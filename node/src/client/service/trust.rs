@@ -15,7 +15,7 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::files::{self, FileError};
 
-/// TLS that trusts what is in a file, PEM or DER: authorities, and servers by their own certificates, as
+/// TLS that trusts what is in a file, PEM or DER: CAs, and servers by their own certificates, as
 /// `curl --cacert` does.
 ///
 /// # Errors

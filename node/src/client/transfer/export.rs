@@ -82,7 +82,7 @@ async fn attempts(
             Ok(exported) => return Ok(exported),
             Err(Broken { reason, begun }) => {
                 if begun && files::target(file).is_ok_and(|target| target == Target::Stream) {
-                    bail!("the export broke off, and what was written is not whole: {reason}");
+                    bail!("the export broke off, and what was written is incomplete: {reason}");
                 }
                 last = reason;
             }

@@ -111,7 +111,7 @@ impl Feed {
         (first, body)
     }
 
-    /// Lines from the number `next` on, and the number behind them.
+    /// Lines from the number `next` on, and the number after them.
     async fn chunk(&self, next: u64) -> Option<(Bytes, u64)> {
         loop {
             {

@@ -113,7 +113,7 @@ impl Import {
         })
     }
 
-    /// Sends the file. A connection that breaks is made again and goes on behind the last line that is
+    /// Sends the file. A connection that breaks is made again and goes on after the last line that is
     /// done for good.
     ///
     /// # Errors
@@ -137,7 +137,7 @@ impl Import {
         if let Some(reason) = end.broken {
             let before = match self.imported.all {
                 0 => String::new(),
-                all => format!("; what stands before it was imported ({all})"),
+                all => format!("; the lines before it were imported ({all})"),
             };
             bail!(
                 "cannot read {}: {reason}{before}",

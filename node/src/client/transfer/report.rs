@@ -24,7 +24,7 @@ pub(super) enum Report {
     Result {
         line: u64,
         unlisted_errors: u64,
-        /// Identities for which the hub made keys, because their lines had none. Nodes of the first release do not
+        /// Identities for which the hub made keys, because their lines had none. Nodes of release 0.1 do not
         /// tell.
         #[serde(default)]
         new_keys: u64,

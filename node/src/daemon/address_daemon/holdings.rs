@@ -96,7 +96,7 @@ impl Holdings {
         let now = SystemClock.uptime();
         let until = until.min(now + ADDRESS_RIGHT);
         let lifetime = until.saturating_sub(now + KERNEL_LATE).as_secs();
-        ensure!(lifetime > 0, "the right to it came too late");
+        ensure!(lifetime > 0, "its lease expired before it was set");
         let link = self.check(ip)?;
         if self
             .held

@@ -47,7 +47,7 @@ impl Link {
             !subnet.reserves(ip),
             "the address is the first or the last of its network"
         );
-        // An IPv4 address may have a label behind the interface's name.
+        // An IPv4 address may have a label after the interface's name.
         let name = entry.interface_name.split(':').next().unwrap_or_default();
         ensure!(
             entry

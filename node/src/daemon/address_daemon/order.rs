@@ -17,7 +17,7 @@ use tokio::net::UnixStream;
 const VERSION: u8 = 1;
 pub(super) const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
 
-/// The methods of [`roost_cluster::AddressKeeper`]. It travels behind its address, and is answered with their result.
+/// The methods of [`roost_cluster::AddressKeeper`]. It is sent after its address, and is answered with their result.
 #[derive(Debug, Encode, Decode)]
 pub(super) enum Order {
     Check,

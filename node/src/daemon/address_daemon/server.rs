@@ -45,7 +45,7 @@ struct Daemon {
 pub(crate) async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<()> {
     ensure!(
         !config.networks.is_empty(),
-        "`addresses.networks` allows no address: list the networks of the hubs' addresses there"
+        "`addresses.networks` allows no address: list the networks of the floating IPs there"
     );
     let user = User::from_name(&config.user).context("cannot read the list of users")?;
     let user = user
@@ -75,7 +75,7 @@ pub(crate) async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::R
             () = signals.stop() => break,
             () = ended(daemon.node.as_ref()) => {
                 daemon.node = None;
-                daemon.holdings.release_all("the node has ended").await;
+                daemon.holdings.release_all("the node has exited").await;
             }
             () = sleep(next_expiry) => daemon.holdings.release_expired().await,
             Some((pid, request)) = orders.recv() => daemon.obey(pid, request).await,
@@ -179,7 +179,7 @@ impl Daemon {
                 answer(reply, async { held });
             }
             Order::Release => {
-                let released = self.holdings.release(ip, "the node lets it go").await;
+                let released = self.holdings.release(ip, "the node releases it").await;
                 answer(reply, async { released });
             }
             Order::Check => {

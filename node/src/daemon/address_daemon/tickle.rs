@@ -11,10 +11,10 @@ use roost_cluster::ClientConnection;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::time::sleep;
 
-/// So many are sent at once, with this pause behind them: 10,000 a second.
+/// So many are sent at once, with this pause after them: 10,000 a second.
 const BURST: usize = 100;
 const BURST_INTERVAL: Duration = Duration::from_millis(10);
-/// All are sent again behind the second announcement, in case the first was lost.
+/// All are sent again after the second announcement, in case the first was lost.
 const REPEAT_DELAY: Duration = Duration::from_millis(1200);
 
 /// Sends the tickles from an address that this machine holds, in a task of its own.

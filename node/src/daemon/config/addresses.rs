@@ -1,4 +1,4 @@
-//! `[addresses]`: which addresses of hubs this machine may hold. The node and `roost addresses` both read it.
+//! `[addresses]`: which floating IPs this machine may hold. The node and `roost addresses` both read it.
 
 use std::path::PathBuf;
 

@@ -25,7 +25,7 @@ pub(super) fn validate(config: &ClusterSettings) -> Result<(), ConfigError> {
         return invalid("cluster.name", "must not be empty");
     }
     if config.node_id == 0 {
-        return invalid("cluster.node_id", "starts at 1");
+        return invalid("cluster.node_id", "must be at least 1");
     }
     if config.peers.is_empty() {
         return invalid("cluster.peers", "needs at least one node");
@@ -34,7 +34,7 @@ pub(super) fn validate(config: &ClusterSettings) -> Result<(), ConfigError> {
     let mut addresses = BTreeSet::new();
     for peer in &config.peers {
         if peer.id == 0 {
-            return invalid("cluster.peers", "node ids start at 1");
+            return invalid("cluster.peers", "node ids must be at least 1");
         }
         if !ids.insert(peer.id) {
             return invalid("cluster.peers", &format!("names node {} twice", peer.id));

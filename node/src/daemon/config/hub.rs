@@ -21,7 +21,7 @@ pub(crate) struct HubConfig {
     /// Number of partitions of the event stream, 1 to 128; fixed once the hub exists.
     #[serde(default = "default_partitions")]
     pub(crate) partitions: u16,
-    /// Copies of each partition, 1 to 7, on as many nodes; with fewer nodes there are fewer.
+    /// Replicas of each partition, 1 to 7, on as many nodes; with fewer nodes there are fewer.
     #[serde(default = "default_replication")]
     pub(crate) replication: u8,
     /// The shared access policies and their keys, given to the hub when it is created
@@ -64,13 +64,13 @@ impl HubConfig {
         if !(1..=MAX_PARTITIONS).contains(&self.partitions) {
             return invalid(
                 "hub.partitions",
-                &format!("lies between 1 and {MAX_PARTITIONS}"),
+                &format!("must be between 1 and {MAX_PARTITIONS}"),
             );
         }
         if !(1..=MAX_REPLICATION).contains(&self.replication) {
             return invalid(
                 "hub.replication",
-                &format!("lies between 1 and {MAX_REPLICATION}"),
+                &format!("must be between 1 and {MAX_REPLICATION}"),
             );
         }
         if self.policies_file.is_none() && is_founding {

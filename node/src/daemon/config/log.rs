@@ -88,7 +88,7 @@ impl LogConfig {
 /// # Errors
 /// A directive is neither a level nor such a name.
 pub(crate) fn directives(filter: &str) -> Result<String, String> {
-    // Spans have commas and signs of their own.
+    // Spans have commas and punctuation of their own.
     let told = if filter.contains('[') {
         filter.to_owned()
     } else {
@@ -103,7 +103,9 @@ pub(crate) fn directives(filter: &str) -> Result<String, String> {
     };
     match EnvFilter::try_new(&told) {
         Ok(_) => Ok(told),
-        Err(error) => Err(format!("is `{filter}`, which is no filter: {error}")),
+        Err(error) => Err(format!(
+            "is `{filter}`, which is not a valid filter: {error}"
+        )),
     }
 }
 
@@ -113,13 +115,13 @@ fn directive(text: &str) -> Result<String, String> {
             Some(meant) => format!("did you mean `{meant}`?"),
             None => "the levels are off, error, warn, info, debug and trace".to_owned(),
         };
-        format!("has `{word}`, which is no level{or}; {meant}")
+        format!("has `{word}`, which is not a level{or}; {meant}")
     };
     let Some((target, word)) = text.split_once('=') else {
         return match level(text) {
             Some(level) => Ok(level.to_owned()),
             None if PARTS.contains(&part(text)) || text.contains("::") => Ok(text.to_owned()),
-            None => Err(no_level(text, " and no part of Roost")),
+            None => Err(no_level(text, " or a part of Roost")),
         };
     };
     let (target, word) = (target.trim(), word.trim());
@@ -128,7 +130,7 @@ fn directive(text: &str) -> Result<String, String> {
     if part.starts_with("roost") && !PARTS.contains(&part) {
         let meant = nearest(part, PARTS, Reach::Related).unwrap_or("roost");
         return Err(format!(
-            "has `{part}`, which is no part of Roost; did you mean `{meant}`?"
+            "has `{part}`, which is not a part of Roost; did you mean `{meant}`?"
         ));
     }
     Ok(format!("{target}={level}"))
@@ -178,7 +180,7 @@ mod tests {
             ("everything", "the levels are"),
             ("info,roost_mqtt=loud", "the levels are"),
             ("info,roost_mqt=debug", "did you mean `roost_mqtt`?"),
-            ("a=b=c", "no level"),
+            ("a=b=c", "not a level"),
         ] {
             let refused = directives(written).unwrap_err();
             assert!(refused.contains(meant), "{written}: {refused}");

@@ -31,7 +31,7 @@ pub(super) fn refuse(
     })
 }
 
-/// A text with an `M` behind a number that was read as a duration: the configuration has it in other words.
+/// A text with an `M` after a number that was read as a duration: the configuration has it in other words.
 fn find<'a>(written: &'a Value, read: &toml::Value) -> Option<(Vec<&'a str>, &'a str)> {
     match (written, read) {
         (Value::Dict(_, members), toml::Value::Table(read)) => {

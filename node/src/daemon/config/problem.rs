@@ -73,8 +73,8 @@ impl Problem {
             Kind::UnknownField(name, known) => {
                 let known: Vec<&str> = known.to_vec();
                 match nearest(name, known.iter().copied(), Reach::Related) {
-                    Some(meant) => format!("is no setting; did you mean `{meant}`?"),
-                    None => format!("is no setting; there are {}", known.join(", ")),
+                    Some(meant) => format!("is not a setting; did you mean `{meant}`?"),
+                    None => format!("is not a setting; there are {}", known.join(", ")),
                 }
             }
             Kind::MissingField(name) => format!("lacks `{name}`"),
@@ -95,7 +95,7 @@ impl Problem {
                 format!("is {found}, and should be {}", expected(wanted))
             }
             Kind::Message(reason) if reason.contains("socket address") => format!(
-                "is {}, which is no IP address with a port; write for example 0.0.0.0:8883 or [::]:8883",
+                "is {}, which is not an IP address with a port; write for example 0.0.0.0:8883 or [::]:8883",
                 value()
             ),
             Kind::Message(reason) => {
@@ -155,7 +155,7 @@ fn expected(wanted: &str) -> String {
         "i8" | "i16" | "i32" | "i64" | "isize" => "a whole number",
         "f32" | "f64" => "a number",
         "bool" | "a boolean" => "true or false",
-        "a string" | "string" | "a borrowed string" | "a character" => "a text in quotes",
+        "a string" | "string" | "a borrowed string" | "a character" => "a string in quotes",
         "path string" => "a path in quotes",
         "a duration" => "a duration such as \"90s\", \"30min\" or \"7days\"",
         "a map" => "a table",

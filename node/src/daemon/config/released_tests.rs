@@ -1,4 +1,4 @@
-//! The components' configurations, written as a program of the first release writes them.
+//! The components' configurations, written as a program of release 0.1 writes them.
 //!
 //! These literals must go on compiling: a new setting does not belong in them.
 

@@ -247,7 +247,7 @@ fn errors_are_in_the_words_of_the_file() {
         (
             "\"0.0.0.0:7600\"",
             "\"localhost:7600\"",
-            "cluster.listen is `localhost:7600`, which is no IP address with a port",
+            "cluster.listen is `localhost:7600`, which is not an IP address with a port",
         ),
         (
             "[mqtt]",
@@ -257,7 +257,7 @@ fn errors_are_in_the_words_of_the_file() {
         (
             "# listen = [\"0.0.0.0:8883\"]",
             "listn = []",
-            "mqtt.listn is no setting; did you mean `listen`?",
+            "mqtt.listn is not a setting; did you mean `listen`?",
         ),
         (
             "# format = \"text\"",
@@ -418,8 +418,8 @@ fn a_variable_that_means_nothing_is_told_with_the_likely_one() {
         assert_eq!(
             told,
             [
-                "the variable ROOST_CONFIGURATION means nothing; did you mean ROOST_CONFIG?",
-                "the variable ROOST_LOG_FORMAT means nothing; did you mean ROOST_LOG__FORMAT?",
+                "the variable ROOST_CONFIGURATION is unknown; did you mean ROOST_CONFIG?",
+                "the variable ROOST_LOG_FORMAT is unknown; did you mean ROOST_LOG__FORMAT?",
             ]
         );
     });

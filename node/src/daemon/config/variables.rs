@@ -26,7 +26,7 @@ pub(super) fn of(key: &str) -> Option<String> {
     let name = name(key);
     let mut variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     variables.find(|variable| {
-        // One for a whole table has its members' errors, too.
+        // One for a whole table has its fields' errors, too.
         let variable = variable.to_ascii_uppercase();
         variable.contains(SEPARATOR) && variable == name
     })
@@ -57,9 +57,9 @@ pub(crate) fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
         .map(|variable| {
             let all = names.iter().map(String::as_str).chain(known());
             match nearest(&variable, all, Reach::Related) {
-                Some(meant) => format!("the variable {variable} means nothing; did you mean {meant}?"),
+                Some(meant) => format!("the variable {variable} is unknown; did you mean {meant}?"),
                 None => format!(
-                    "the variable {variable} means nothing; settings are ROOST_SECTION__KEY, with two underscores"
+                    "the variable {variable} is unknown; settings are ROOST_SECTION__KEY, with two underscores"
                 ),
             }
         })

@@ -121,7 +121,7 @@ impl Admin for NodeAdmin {
                 .run(async move { cluster.join_node(node, address).await })
                 .await?;
             joined.map_err(|error| {
-                tracing::warn!(%node, %error, "the node was not taken in");
+                tracing::warn!(%node, %error, "the node was not admitted");
                 match error {
                     JoinError::Rejected(rejection) => refusal(&rejection),
                     JoinError::Unavailable(_) => AdminError::Unavailable(error.to_string()),

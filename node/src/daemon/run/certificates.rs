@@ -1,4 +1,4 @@
-//! Reloads the server certificate when its files change, and warns of certificates that run out.
+//! Reloads the server certificate when its files change, and warns of certificates that expire.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -29,7 +29,7 @@ pub(super) struct Certificates {
     server: ServerTls,
 }
 
-/// A certificate that runs out soon, or has done so.
+/// A certificate that expires soon, or has done so.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Expiry {
     holder: Holder,
@@ -49,7 +49,7 @@ enum Holder {
     },
     /// A hub's own server certificate, by the hub's name.
     Hub(String),
-    /// An authority of devices, by its name and, among several hubs, its hub's.
+    /// A CA of devices, by its name and, among several hubs, its hub's.
     Authority(String),
 }
 
@@ -61,7 +61,7 @@ impl Certificates {
         Self { cluster, server }
     }
 
-    /// The certificates that have run out or will within 30 days, at all nodes that answer.
+    /// The certificates that have expired or will within 30 days, at all nodes that answer.
     pub(super) async fn survey(&self) -> Vec<Expiry> {
         self.expiring(self.cluster.peer_server_certificates().await)
     }
@@ -118,14 +118,14 @@ impl Certificates {
                 }
                 Err(error) if asked || !complained => {
                     complained = true;
-                    tracing::error!(%error, "the certificate is not replaced; the one before stays");
+                    tracing::error!(%error, "the certificate is not replaced; the previous one stays");
                 }
                 Err(_) => {}
             }
         }
     }
 
-    /// Writes a line for each certificate that runs out. Other nodes tell of their own.
+    /// Writes a line for each certificate that expires. Other nodes tell of their own.
     fn warn(&self) {
         for expiry in self.expiring(BTreeMap::new()) {
             if matches!(expiry.holder, Holder::Node { is_own: false, .. }) {
@@ -154,7 +154,7 @@ pub(super) async fn measure_hub_certificates(cluster: Cluster) {
     }
 }
 
-/// When the server certificates run out. One that several nodes show comes once.
+/// When the server certificates expire. One that several nodes show comes once.
 fn server_ends(
     shown: BTreeMap<NodeId, Vec<(String, Timestamp)>>,
 ) -> impl Iterator<Item = (Holder, Timestamp)> {
@@ -169,7 +169,7 @@ fn server_ends(
         .map(|((subject, end), nodes)| (Holder::Server { subject, nodes }, end))
 }
 
-/// When the hubs' own certificates run out, by the hubs' names.
+/// When the hubs' own certificates expire, by the hubs' names.
 fn hub_certificate_ends(meta: &MetaState) -> BTreeMap<String, Timestamp> {
     let ends = meta.certificates.iter().filter_map(|(id, own)| {
         let hub = &meta.units.get(id)?.settings.configuration.name;
@@ -177,13 +177,13 @@ fn hub_certificate_ends(meta: &MetaState) -> BTreeMap<String, Timestamp> {
         let facts = chain
             .iter()
             .filter_map(|der| CertificateFacts::read(der).ok());
-        // An intermediate authority may run out before the hub's certificate.
+        // An intermediate CA may expire before the hub's certificate.
         Some((hub.to_string(), facts.map(|facts| facts.not_after).min()?))
     });
     ends.collect()
 }
 
-/// When the authorities of all hubs' devices run out.
+/// When the CAs of all hubs' devices expire.
 fn authority_ends(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
     let mut ends = Vec::new();
     for unit in meta.units.values() {
@@ -235,13 +235,13 @@ impl fmt::Display for Expiry {
                 write!(f, "the server's certificate ({subject}) at {noun} {ids}")?;
             }
             Holder::Hub(name) => write!(f, "the certificate of hub {name}")?,
-            Holder::Authority(name) => write!(f, "the devices' authority {name}")?,
+            Holder::Authority(name) => write!(f, "the devices' CA {name}")?,
         }
         match self.days_left {
-            None => write!(f, " has run out")?,
-            Some(0) => write!(f, " runs out within a day")?,
-            Some(1) => write!(f, " runs out in 1 day")?,
-            Some(days) => write!(f, " runs out in {days} days")?,
+            None => write!(f, " has expired")?,
+            Some(0) => write!(f, " expires within a day")?,
+            Some(1) => write!(f, " expires in 1 day")?,
+            Some(days) => write!(f, " expires in {days} days")?,
         }
         match &self.holder {
             Holder::Node { id, .. } => write!(
@@ -275,7 +275,7 @@ mod tests {
         assert!(
             month
                 .to_string()
-                .starts_with("the devices' authority factory runs out in 29 days")
+                .starts_with("the devices' CA factory expires in 29 days")
         );
         assert!(!month.is_urgent() && !month.stops_nodes());
         assert!(expiry_in(6).unwrap().is_urgent());
@@ -292,7 +292,7 @@ mod tests {
         assert!(over.is_urgent() && over.stops_nodes());
         let text = over.to_string();
         assert!(
-            text.starts_with("the certificate of node 3 has run out: "),
+            text.starts_with("the certificate of node 3 has expired: "),
             "{text}"
         );
     }

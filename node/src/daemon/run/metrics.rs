@@ -52,7 +52,7 @@ pub(super) fn describe() {
     describe_gauge!(
         HUB_CERTIFICATE,
         Unit::Seconds,
-        "when a hub's own certificate runs out, since 1970; 0 once it is removed"
+        "when a hub's own certificate expires, since 1970; 0 once it is removed"
     );
     gauge!(BUILD, "version" => env!("CARGO_PKG_VERSION")).set(1.0);
 }
@@ -62,7 +62,7 @@ pub(super) fn ready(ready: bool) {
     gauge!(READY).set(if ready { 1.0 } else { 0.0 });
 }
 
-/// Notes when a hub's own certificate runs out, or that it has none any more.
+/// Notes when a hub's own certificate expires, or that it has none any more.
 pub(super) fn hub_certificate(hub: &str, not_after: Option<Timestamp>) {
     let seconds = not_after.map_or(0, Timestamp::as_secs);
     gauge!(HUB_CERTIFICATE, "hub" => hub.to_owned()).set(seconds as f64);

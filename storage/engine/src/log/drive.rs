@@ -33,7 +33,7 @@ impl LogDrive {
         self.flusher.syncs.load(Ordering::Acquire)
     }
 
-    /// Writes one batch of queued changes, and completes all of it with an error, as when the fsync behind it
+    /// Writes one batch of queued changes, and completes all of it with an error, as when the fsync after it
     /// has failed: a restart may find it or not. The log is out of service.
     pub fn refuse(&self, reason: &str) {
         self.flusher.refuse(reason);

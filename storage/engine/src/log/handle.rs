@@ -88,8 +88,8 @@ impl GroupLog {
         self.group.tail.lock().committed()
     }
 
-    /// Appends entries from `first_index` on, which must be right behind the last one; an empty log
-    /// may start anywhere behind the purged index. They can be read when this returns, and are durable
+    /// Appends entries from `first_index` on, which must be directly after the last one; an empty log
+    /// may start anywhere after the purged index. They can be read when this returns, and are durable
     /// when `done` gets `Ok`.
     ///
     /// `done` gets [`EngineError::Refused`] for a gap, an overlap or an index below the purged ones.
@@ -108,13 +108,13 @@ impl GroupLog {
         self.group.tail.lock().set_committed(committed);
     }
 
-    /// Removes the entries at `index` and behind it; durable when `done` gets `Ok`.
+    /// Removes the entries at `index` and after it; durable when `done` gets `Ok`.
     pub fn truncate_from(&self, index: u64, done: Completion) {
         self.submit(done, |tail| tail.truncate(index));
     }
 
     /// Removes the entries up to and including `index` and keeps `marker` in their place; durable when
-    /// `done` gets `Ok`. `index` may be beyond the end: the log goes on behind it then. A purge that
+    /// `done` gets `Ok`. `index` may be beyond the end: the log goes on after it then. A purge that
     /// goes less far than an earlier one changes nothing.
     pub fn purge_to(&self, index: u64, marker: Bytes, done: Completion) {
         self.submit(done, |tail| tail.purge(index, marker));

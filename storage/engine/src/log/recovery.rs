@@ -56,7 +56,7 @@ fn load_marks(db: &DB, found: &mut HashMap<GroupId, Recovered>) -> Result<(), En
 
 fn load_ranges(db: &DB, found: &mut HashMap<GroupId, Recovered>) -> Result<(), EngineError> {
     let mut rows = db.raw_iterator_cf(layout::family(db, layout::ENTRIES)?);
-    let damaged = || EngineError::damaged("the log database has a key that is none of an entry");
+    let damaged = || EngineError::damaged("the log database has a key that is not an entry's");
     rows.seek_to_first();
     while let Some(key) = rows.key() {
         let (id, first) = parse_entry_key(key).ok_or_else(damaged)?;

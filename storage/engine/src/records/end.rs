@@ -1,4 +1,4 @@
-//! Where a file of records ends: behind the last one that is whole.
+//! Where a file of records ends: after the last one that is whole.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -33,7 +33,7 @@ struct Reader {
     whole: u64,
     /// The last record whose begin could be read.
     last: Option<Begun>,
-    /// The first one that was found behind a torn one.
+    /// The first one that was found after a torn one.
     behind: Option<Begun>,
 }
 
@@ -77,7 +77,7 @@ impl Reader {
         Ok(block.read_to_end(&mut self.block)? > 0)
     }
 
-    /// Goes on to the end of the block, or to a fragment that is not as it was written: gives where that begins.
+    /// Goes on to the end of the block, or to a fragment that is damaged: gives where that begins.
     fn follow(&mut self) -> Option<usize> {
         let mut at = 0;
         while self.block.len() - at >= HEADER {

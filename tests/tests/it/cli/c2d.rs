@@ -73,7 +73,7 @@ async fn dead_letters_are_told_sent_again_and_deleted() {
     assert_refused(&unknown, "GenericNotFound (404)").await;
     roost(&[&letters[..], &["--clear"]].concat()).await;
     let told = roost(&letters).await;
-    assert_eq!(told, "no message to cli-dead was given up\n");
+    assert_eq!(told, "cli-dead has no dead letters\n");
 }
 
 #[tokio::test]

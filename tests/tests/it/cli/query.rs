@@ -39,7 +39,7 @@ async fn rows_are_printed_as_a_table_or_as_json() {
     let told = roost(&["query", query, "--max", "1"]).await;
     assert!(told.ends_with("(1 rows; there are more, see --max)\n"));
 
-    assert_refused(&["query", "SELECT * FORM devices"], "this is no query").await;
+    assert_refused(&["query", "SELECT * FORM devices"], "invalid query").await;
     let unknown = ["query", "SELECT * FROM devices", "--via", "127.0.10.99"];
     assert_refused(&unknown, "cannot reach 127.0.10.99").await;
 }

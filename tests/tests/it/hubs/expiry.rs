@@ -15,7 +15,7 @@ async fn until_warned(site: &Site, warning: &str) {
     );
     let warned = async || {
         let status = site.roost(&line);
-        let is_alone = status.matches("runs out").count() == 1;
+        let is_alone = status.matches("expires").count() == 1;
         (is_alone && status.contains(warning))
             .then_some(())
             .ok_or(status)
@@ -33,7 +33,7 @@ async fn a_renewal_that_was_forgotten_at_one_node_is_seen_through_another() {
 
     println!("all nodes reload a certificate with ten days left");
     site.roost(&format!("{issue} --days 10"));
-    until_warned(&site, "at nodes 1, 2, 3 runs out in").await;
+    until_warned(&site, "at nodes 1, 2, 3 expires in").await;
 
     println!("node 3 keeps it while the others get a new one");
     let path = site.folder.join("node-3.toml");
@@ -47,5 +47,5 @@ async fn a_renewal_that_was_forgotten_at_one_node_is_seen_through_another() {
     site.cluster().kill(3).unwrap();
     site.cluster().restart(3).unwrap();
     site.roost(&issue);
-    until_warned(&site, "at node 3 runs out in").await;
+    until_warned(&site, "at node 3 expires in").await;
 }

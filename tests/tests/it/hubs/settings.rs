@@ -70,10 +70,10 @@ async fn a_client_that_dials_a_hub_by_name_sees_its_certificate() {
     SITE.assert_refused("hub certificate show", "no certificate of its own");
     let status = SITE.roost("cluster status --wait 1m");
     assert!(
-        status.contains("the certificate of hub second.test runs out in"),
+        status.contains("the certificate of hub second.test expires in"),
         "{status}"
     );
-    assert_eq!(status.matches("runs out").count(), 1, "{status}");
+    assert_eq!(status.matches("expires").count(), 1, "{status}");
     let gauge = "roost_hub_certificate_not_after_seconds{hub=\"second.test\"} ";
     assert!(SITE.metrics().await.contains(gauge));
 

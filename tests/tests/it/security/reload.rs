@@ -108,7 +108,7 @@ async fn new_handshakes_see_the_new_certificate_and_connections_stay() {
     std::fs::write(&key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
     let complained = until("a complaint", SOON, async || {
         let log = cluster().node_log(node(1).id);
-        match log.contains("the certificate is not replaced; the one before stays") {
+        match log.contains("the certificate is not replaced; the previous one stays") {
             true => Ok(()),
             false => Err("nothing is told"),
         }

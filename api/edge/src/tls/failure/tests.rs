@@ -80,7 +80,7 @@ fn a_client_that_takes_rsa_certificates_only_is_told_so_with_the_way_out() {
     };
     let told = failure(&server, rsa_only, &server.certificate, "hub");
     assert!(
-        told.starts_with("the client takes RSA certificates only"),
+        told.starts_with("the client accepts RSA certificates only"),
         "{told}"
     );
     assert!(told.contains("roost pki issue server --rsa"), "{told}");
@@ -91,9 +91,9 @@ fn a_client_that_refuses_the_certificate_is_told_with_its_reason() {
     let good = server(named());
     let stranger = server(named()).certificate;
     let told = failure(&good, default_provider(), &stranger, "hub");
-    assert!(told.contains("does not trust the authority"), "{told}");
+    assert!(told.contains("does not trust the CA"), "{told}");
     let told = failure(&good, default_provider(), &good.certificate, "other");
-    assert!(told.contains("the name that it dials"), "{told}");
+    assert!(told.contains("the name that the client dials"), "{told}");
     let mut params = named();
     params.not_after = date_time_ymd(1999, 1, 1);
     let expired = server(params);

@@ -4,7 +4,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
 use super::*;
 
-/// A certificate with its authority's, and its key.
+/// A certificate with its CA's, and its key.
 struct Issued {
     root: rcgen::Certificate,
     own: rcgen::Certificate,

@@ -21,7 +21,7 @@ fn of(cluster: u128, level: Level, newest_level: Level) -> NetworkOptions {
 #[tokio::test]
 async fn nodes_of_two_releases_link_and_know_what_the_other_one_knows() {
     let newer = || of(7, Level::FIRST, Level(2));
-    // The first release says nothing of itself.
+    // Release 0.1 says nothing of itself.
     let (_net, a, b) = pair(newer(), options()).await;
     assert_eq!(a.network.newest_level(B), Some(Level::FIRST));
     connect(&b.network, A, address(A)).await;

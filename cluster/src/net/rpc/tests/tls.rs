@@ -36,7 +36,7 @@ impl Authority {
         }
     }
 
-    /// A node's files; it trusts the given authorities.
+    /// A node's files; it trusts the given CAs.
     fn issue(&self, dir: &Path, node: NodeId, trusted: &[&Authority]) -> CertificatePaths {
         let name = format!("node-{node}.roost.internal");
         let key = KeyPair::generate().unwrap();

@@ -8,7 +8,7 @@ use crate::client::cli::input::device_id;
 use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::{Paint, Table, json, say, tell};
 
-/// List, delete or send again the messages to a device that were given up
+/// List, delete or resubmit a device's dead letters
 #[derive(Debug, Args)]
 pub(super) struct DeadLettersArgs {
     /// The device
@@ -82,7 +82,7 @@ impl DeadLettersArgs {
             }
         }
         if !self.json && count == 0 {
-            say!("no message to {} was given up", self.device);
+            say!("{} has no dead letters", self.device);
         } else if !self.json {
             tell!("{table}");
         }

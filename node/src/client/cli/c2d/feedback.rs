@@ -12,10 +12,10 @@ use crate::output::{Paint, json, one_line, say};
 /// Between two looks when there is nothing.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Print what became of messages that were sent with --ack; what was printed is done with
+/// Print what became of messages that were sent with --ack; printed records are completed
 #[derive(Debug, Args)]
 pub(super) struct FeedbackArgs {
-    /// How long to wait for more; feedback is ready 15 seconds after it came about
+    /// How long to wait for more; feedback is ready 15 seconds after the outcome
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "0s")]
     wait: Duration,
 

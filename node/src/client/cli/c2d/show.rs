@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// A member as text.
+/// A field as a string.
 pub(super) fn text(document: &Value, member: &str) -> String {
     match document.get(member) {
         Some(Value::String(text)) => text.clone(),

@@ -16,17 +16,17 @@ use crate::output::{Paint, one_line, say};
 /// A proof is used at once.
 const PROOF_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// Prove possession of an authority's key; without --pki and --proof, print the code to prove it for
+/// Prove possession of a CA's key; without --pki and --proof, print the code to prove it for
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
-    /// The authority
+    /// The CA
     name: String,
 
-    /// Folder of the authority, with its key: signs the proof right here
+    /// Folder of the CA, with its key: signs the proof right here
     #[arg(long, value_name = "DIR", conflicts_with = "proof")]
     pki: Option<PathBuf>,
 
-    /// A certificate for the code, signed by the authority; PEM or DER
+    /// A certificate for the code, signed by the CA; PEM or DER
     #[arg(long, value_name = "FILE")]
     proof: Option<PathBuf>,
 

@@ -22,9 +22,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Entries that a replica may lack without a word about it: a busy partition gets that many in a moment.
 const FAR_BEHIND: u64 = 2000;
 
-/// Show the nodes, the hubs, and whether all is as it should be
+/// Show the nodes, the hubs, and the cluster's health
 ///
-/// Ends with status 1 when a node is down, a partition has no leader, a replica is missing, behind or differs, a
+/// Exits with status 1 when a node is down, a partition has no leader, a replica is missing, behind or differs, a
 /// disk is full, or a certificate of a node has expired.
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
@@ -40,7 +40,7 @@ pub(super) struct StatusArgs {
     #[arg(long, value_name = "NODE")]
     may_stop: Option<u64>,
 
-    /// Wait until it is so, for 5 minutes or as long as given
+    /// Wait until the check passes, for 5 minutes or as long as given
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "5m", value_parser = duration)]
     wait: Option<Duration>,
 
@@ -48,7 +48,7 @@ pub(super) struct StatusArgs {
     target: TargetArgs,
 }
 
-/// The part of the node's answer that is shown. A node of the first release tells less.
+/// The part of the node's answer that is shown. A node of release 0.1 tells less.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Status {
@@ -126,7 +126,7 @@ impl Status {
             .unwrap_or_else(|| self.infer_problems())
     }
 
-    /// Derives problems from the answer of a node of the first release, which lists none.
+    /// Derives problems from the answer of a node of release 0.1, which lists none.
     fn infer_problems(&self) -> Vec<String> {
         let down = self.nodes.iter().filter(|node| !node.reachable);
         let mut problems: Vec<String> = down
@@ -159,7 +159,7 @@ impl Status {
         match self.nodes.iter().find(|node| node.id == id) {
             None => Some(format!("there is no node {id}")),
             Some(node) if !node.reachable => Some(format!("node {id} is down already")),
-            // A node of the first release does not say which nodes are needed, so any problem forbids a stop.
+            // A node of release 0.1 does not say which nodes are needed, so any problem forbids a stop.
             Some(_) if self.problems.is_none() => self.infer_problems().into_iter().next(),
             Some(node) => node.needed.clone(),
         }
@@ -211,7 +211,7 @@ impl StatusArgs {
             return status.reason_to_keep(id);
         }
         let problems = status.problems().join("; ");
-        (!problems.is_empty()).then(|| format!("the cluster is not whole: {problems}"))
+        (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))
     }
 
     /// Asks until the answer is yes, or the time is over. A node that is being restarted does not answer meanwhile.
@@ -324,7 +324,7 @@ mod tests {
         let command = Line::parse_from(["status", "--json"]).status;
         assert_eq!(
             command.objection(&status).unwrap(),
-            "the cluster is not whole: node 3 is down; no leader: partition 0"
+            "the cluster is not healthy: node 3 is down; no leader: partition 0"
         );
     }
 

@@ -14,7 +14,7 @@ use crate::output::{Paint, one_line, say};
 /// How long the replicas of one partition may take to read all their rows.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-/// Compare all copies of each partition, row by row: of all hubs, or of the one in --hub
+/// Compare all replicas of each partition, row by row: of all hubs, or of the one in --hub
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
     /// Only this partition, of the first hub or of the one in --hub
@@ -27,7 +27,7 @@ pub(super) struct VerifyArgs {
 
 #[derive(Debug, Deserialize)]
 struct Status {
-    /// A node of the first release lists none.
+    /// A node of release 0.1 lists none.
     #[serde(default)]
     hubs: Vec<HubSummary>,
     partitions: Vec<Partition>,
@@ -89,7 +89,7 @@ impl VerifyArgs {
         }
         if odd > 0 {
             bail!(
-                "{odd} of {} partitions are not as they should be",
+                "{odd} of {} partitions differ or could not be compared",
                 partitions.len()
             );
         }
@@ -141,7 +141,7 @@ impl Comparison {
             let groups = groups.map(|(sum, nodes)| format!("{sum} at {}", nodes.join(", ")));
             let groups: Vec<String> = groups.collect();
             return Err(format!(
-                "copies differ at entry {entry}: {}",
+                "replicas differ at entry {entry}: {}",
                 groups.join("; ")
             ));
         }
@@ -172,7 +172,7 @@ mod tests {
         let same = verdict(json!({"1": "a", "2": "a", "3": "a"}));
         assert_eq!(same, Ok("the same at nodes 1, 2, 3, entry 7".to_owned()));
         let odd = verdict(json!({"1": "a", "2": "b", "3": "a"}));
-        let text = "copies differ at entry 7: a at 1, 3; b at 2";
+        let text = "replicas differ at entry 7: a at 1, 3; b at 2";
         assert_eq!(odd, Err(text.to_owned()));
         let away = verdict(json!({"1": "a", "2": null, "3": "a"}));
         let text = "the same at nodes 1, 3, entry 7; no answer from 2";

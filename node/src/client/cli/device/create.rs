@@ -19,7 +19,7 @@ pub(super) struct CreateArgs {
     #[arg(long)]
     disabled: bool,
 
-    /// Why they are as they are; up to 128 characters
+    /// The reason for their status; up to 128 characters
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 
@@ -32,15 +32,15 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "KEY", requires = "primary_key")]
     secondary_key: Option<String>,
 
-    /// They show a certificate of their own with this SHA-1 or SHA-256, hexadecimal
+    /// They present a certificate of their own with this SHA-1 or SHA-256, hexadecimal
     #[arg(long, value_name = "HEX", conflicts_with = "primary_key", value_parser = tidy_thumbprint)]
     thumbprint: Option<String>,
 
-    /// Another certificate that they may show
+    /// Another certificate that they may present
     #[arg(long, value_name = "HEX", requires = "thumbprint", value_parser = tidy_thumbprint)]
     secondary_thumbprint: Option<String>,
 
-    /// They show a certificate of one of the hub's authorities (`roost ca`)
+    /// They present a certificate from one of the hub's CAs (`roost ca`)
     #[arg(long, conflicts_with_all = ["primary_key", "thumbprint"])]
     x509_ca: bool,
 

@@ -9,7 +9,7 @@ use crate::client::cli::identity::IdentityArgs;
 use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::{Paint, pretty_json, say};
 
-/// Replace a device's keys, or let the two change places; connections that use a replaced key are cut
+/// Replace a device's keys, or swap the two; connections that use a replaced key are cut
 #[derive(Debug, Args)]
 pub(super) struct RegenerateKeyArgs {
     #[command(flatten)]

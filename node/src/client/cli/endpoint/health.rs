@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::client::service::{ServiceClient, TargetArgs, text_of};
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
 
-/// Of the messages that were set aside, the latest are shown.
+/// How many of the latest dead letters are shown.
 const SHOWN: usize = 20;
 
 /// List the endpoints with their health
@@ -20,7 +20,7 @@ pub(super) struct ListArgs {
     target: TargetArgs,
 }
 
-/// Show an endpoint's settings, its place in each partition, and what it has refused
+/// Show an endpoint's settings, its cursor in each partition, and its dead letters
 #[derive(Debug, Args)]
 pub(super) struct ShowArgs {
     /// The endpoint

@@ -65,10 +65,10 @@ pub(super) struct Members {
     /// A further header for a webhook; together they replace those that it had
     #[arg(long, value_name = "NAME:SECRET", help_heading = "Signing in")]
     header: Vec<String>,
-    /// The authority of its server [default: those of the nodes' machines]
+    /// The CA of its server [default: those of the nodes' machines]
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     ca_certificate: Option<PathBuf>,
-    /// The certificate that the hub shows
+    /// The certificate that the hub presents
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     client_certificate: Option<PathBuf>,
     /// Its key
@@ -90,7 +90,7 @@ pub(super) struct Members {
     /// Events in one request to a webhook [default: 1]
     #[arg(long, value_name = "COUNT", help_heading = "Sending")]
     max_batch_size: Option<u32>,
-    /// Larger messages are set aside unsent
+    /// Larger messages are dead-lettered
     #[arg(long, value_name = "BYTES", help_heading = "Sending")]
     max_message_size: Option<u32>,
     /// `earliest`, or a time [default: when its first route is made]
@@ -99,7 +99,7 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// The members that were given, with the content of files.
+    /// The fields that were given, with the content of files.
     pub(super) fn read(&self) -> anyhow::Result<Map<String, Value>> {
         let secret = |given: &Option<String>| given.as_deref().map(read_secret).transpose();
         let file = |path: &Option<PathBuf>| path.as_deref().map(files::read).transpose();
@@ -160,7 +160,7 @@ fn read_secret(given: &str) -> anyhow::Result<String> {
     };
     let text = files::read(file.as_ref()).ok();
     let text = text.context(
-        "the file behind @ cannot be read; a secret that begins with @ belongs into a file",
+        "cannot read the file named after @; put a secret that begins with @ into a file",
     )?;
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }

@@ -21,11 +21,12 @@ Examples:
   roost hub address spread                  after a node has come back
   roost hub address remove hub.example.com fd00::61
 
-One node holds each address. When it stops or dies, or the hub moves, another one takes it. Each node
-needs `roost addresses` beside it: see docs/operations/floating-ips.md. These commands take the cluster key, if there
-is one. Give them --via NODE if the hub's name leads to an address that they move.";
+One node holds each address. When it stops or dies, or the hub moves, another one takes it. Each
+node needs `roost addresses` beside it: see docs/operations/floating-ips.md. These commands take
+the cluster key, if there is one. Give them --via NODE if the hub's name leads to an address that
+they move.";
 
-/// Give a hub IP addresses that stay with it, whichever node serves them
+/// Manage floating IPs: addresses that stay with a hub, whichever node serves them
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AddressArgs {
@@ -35,13 +36,13 @@ pub(super) struct AddressArgs {
 
 #[derive(Debug, Subcommand)]
 enum AddressCommand {
-    /// List the addresses of all hubs, and the nodes that hold them
+    /// List the floating IPs of all hubs, and the nodes that hold them
     List(AllArgs),
-    /// Give a hub an address that no other machine has
+    /// Add a floating IP to a hub; no other machine may have it
     Add(OneArgs),
-    /// Take an address from a hub; the connections to it end
+    /// Remove a floating IP from a hub; its connections are closed
     Remove(OneArgs),
-    /// Move an address to another node of its hub; its devices reconnect once
+    /// Move a floating IP to another node of its hub; its devices reconnect once
     Move {
         #[command(flatten)]
         address: OneArgs,
@@ -50,7 +51,7 @@ enum AddressCommand {
         #[arg(long, value_name = "ID")]
         to: Option<u64>,
     },
-    /// Move addresses until they are spread evenly over the nodes
+    /// Spread the floating IPs evenly over the nodes
     Spread(AllArgs),
 }
 
@@ -81,7 +82,7 @@ fn parse_address(text: &str) -> Result<IpAddr, String> {
     let bare = text.trim().trim_start_matches('[').trim_end_matches(']');
     bare.parse().map_err(|_| match bare.split_once('/') {
         Some((address, _)) => format!("leave the prefix length out: {address}"),
-        None => "that is no IP address".to_owned(),
+        None => "not an IP address".to_owned(),
     })
 }
 
@@ -197,7 +198,7 @@ impl AllArgs {
         if self.json {
             say!("{}", pretty_json(&addresses)?);
         } else if addresses.is_empty() {
-            say!("No hub has an address. `roost hub address add` gives it one.");
+            say!("No hub has a floating IP. `roost hub address add` adds one.");
         } else {
             let mut table = Table::new(["address", "hub", "node", "state"]);
             for status in addresses {

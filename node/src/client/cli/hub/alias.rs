@@ -6,7 +6,7 @@ use roost_model::HubName;
 use crate::client::service::{HubSummary, ServiceClient, TargetArgs};
 use crate::output::{Paint, one_line, say};
 
-/// Take an alias away from the hub that holds it; needs the cluster key
+/// Remove an alias from the hub that holds it; needs the cluster key
 #[derive(Debug, Args)]
 pub(super) struct AliasArgs {
     #[command(subcommand)]

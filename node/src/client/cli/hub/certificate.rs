@@ -31,7 +31,7 @@ enum CertificateCommand {
     Remove(TargetArgs),
 }
 
-/// Show the names that the certificate covers, and when it runs out
+/// Show the names that the certificate covers, and when it expires
 #[derive(Debug, Args)]
 struct ShowArgs {
     /// Print them as JSON
@@ -45,7 +45,7 @@ struct ShowArgs {
 /// Set or replace the certificate on all nodes; open connections stay
 #[derive(Debug, Args)]
 struct SetArgs {
-    /// The certificate, followed by those of intermediate authorities (PEM)
+    /// The certificate, followed by those of intermediate CAs (PEM)
     #[arg(value_name = "FILE")]
     certificate: PathBuf,
 

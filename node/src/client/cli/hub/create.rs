@@ -26,8 +26,8 @@ pub(super) struct CreateArgs {
     #[arg(long, default_value_t = DEFAULT_PARTITIONS, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_PARTITIONS)))]
     partitions: u16,
 
-    /// Copies of each partition [default: as many as the first hub has]
-    #[arg(long, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_REPLICATION)))]
+    /// Replicas of each partition [default: as many as the first hub has]
+    #[arg(long, value_name = "REPLICAS", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_REPLICATION)))]
     replication: Option<u8>,
 
     /// The nodes on which it is to live, such as 4,5,6 [default: any]
@@ -97,7 +97,7 @@ impl CreatedHub {
         match target.hosts.first().filter(|_| target.is_development) {
             Some(node) => say!(
                 "Commands reach it with --hub: roost device create thermostat-1 --hub {name}\n\
-                 Devices reach it with ;GatewayHostName={node} behind their connection strings."
+                 Devices reach it with ;GatewayHostName={node} appended to their connection strings."
             ),
             None => say!(
                 "Keep the owner's connection string: the cluster key does not open the hub.\n\

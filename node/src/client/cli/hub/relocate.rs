@@ -25,15 +25,15 @@ Examples:
   roost hub move b.example.com --abort     until it has switched to the new nodes
   roost hub move b.example.com --to all    spread it over all nodes again
 
-The hub serves meanwhile. Its partitions are copied, the new nodes take over, its addresses follow, and
-the old nodes free their disks. Ctrl-C leaves the move running. With the nodes on which it lives
-already, the hub is only confined to them. See docs/operations/moving-a-hub.md.";
+The hub serves meanwhile. Its partitions are copied, the new nodes take over, its addresses
+follow, and the old nodes free their disks. Ctrl-C leaves the move running. With the nodes on
+which it lives already, the hub is only confined to them. See docs/operations/moving-a-hub.md.";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The node that is asked may die, or the address that leads to it may move.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Move a hub with its addresses to other nodes; needs the cluster key, if there is one
+/// Move a hub with its floating IPs to other nodes; needs the cluster key, if there is one
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct MoveArgs {
@@ -44,15 +44,15 @@ pub(super) struct MoveArgs {
     #[arg(long, value_name = "IDS", value_parser = parse_nodes)]
     to: Option<BTreeSet<u64>>,
 
-    /// What each new node takes in a second at most [default: 50MB]
+    /// Most bytes a second that each new node receives [default: 50MB]
     #[arg(long, value_name = "SIZE", requires = "to")]
     rate: Option<ByteSize>,
 
-    /// End once the move has begun
+    /// Exit once the move has begun
     #[arg(long, requires = "to")]
     no_wait: bool,
 
-    /// Give the move up; the new nodes drop what they have
+    /// Abort the move; the new nodes drop what they have
     #[arg(long, conflicts_with = "to")]
     abort: bool,
 
@@ -108,7 +108,7 @@ impl MoveArgs {
                 () = signals.stop() => {}
             }
         }
-        say!("{name} is moving. `roost hub move {name}` follows it, and with --abort gives it up.");
+        say!("{name} is moving. `roost hub move {name}` follows it, and --abort aborts it.");
         Ok(())
     }
 
@@ -160,7 +160,7 @@ fn describe(progress: &MoveProgress) -> String {
     let step = match progress.phase {
         MovePhase::Copying => format!("copying: {done} of {all} partitions are at the new nodes"),
         MovePhase::Switching => format!("switching: {done} of {all} partitions are led there"),
-        MovePhase::Addresses => "moving the addresses".to_owned(),
+        MovePhase::Addresses => "moving the floating IPs".to_owned(),
     };
     match progress.waiting_for.as_slice() {
         [] => step,

@@ -24,7 +24,7 @@ cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md."
 /// Each partition's log is applied and its twins are rewritten, one partition after the other.
 const RESCUE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Let a hub go on that has lost its quorum for good, while the others serve; needs the cluster key, if there is one
+/// Rescue a hub that has lost its quorum for good, while the others serve; needs the cluster key, if there is one
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RescueArgs {

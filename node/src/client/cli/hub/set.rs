@@ -76,9 +76,9 @@ fn changes(
                 .collect(),
             Value::Number(_) => match text.parse::<u64>() {
                 Ok(number) => number.into(),
-                Err(_) => bail!("{name} is a number, not {text:?}"),
+                Err(_) => bail!("{name} must be a number, not {text:?}"),
             },
-            // Hubs of the first release take `30M` for 30 months.
+            // Hubs of release 0.1 take `30M` for 30 months.
             Value::String(now) if duration::parse(now).is_ok() => {
                 duration::parse(&text).with_context(|| name.clone())?;
                 Value::String(text)

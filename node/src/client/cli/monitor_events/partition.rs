@@ -23,7 +23,7 @@ pub(super) enum Start {
     After(u64),
 }
 
-/// Follows one partition and resumes behind the last event when its stream breaks.
+/// Follows one partition and resumes after the last event when its stream breaks.
 #[derive(Debug)]
 pub(super) struct PartitionReader {
     client: ServiceClient,

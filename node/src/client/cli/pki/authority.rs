@@ -1,4 +1,4 @@
-//! Options that several commands share: an authority for devices, and the kind of a new key.
+//! Options that several commands share: a CA for devices, and the kind of a new key.
 
 use std::path::{Path, PathBuf};
 
@@ -6,14 +6,14 @@ use clap::Args;
 
 use crate::client::pki::{Authority, KeyKind, PkiError};
 
-/// An authority for devices.
+/// A CA for devices.
 #[derive(Debug, Args)]
 pub(super) struct AuthorityArgs {
-    /// Folder of the authority
+    /// Folder of the CA
     #[arg(long, value_name = "DIR", default_value = "device-pki")]
     pki: PathBuf,
 
-    /// Certificate of an authority that another tool has made; PEM or DER
+    /// Certificate of a CA that another tool has made; PEM or DER
     #[arg(long, value_name = "FILE", requires = "ca_key", conflicts_with = "pki")]
     ca: Option<PathBuf>,
 
@@ -25,7 +25,7 @@ pub(super) struct AuthorityArgs {
 /// The kind of a new key.
 #[derive(Debug, Args)]
 pub(super) struct KeyArgs {
-    /// Make an RSA key, for what cannot read others: 2048 (without BITS), 3072 or 4096 bits
+    /// Make an RSA key, for clients that support no other: 2048 (without BITS), 3072 or 4096 bits
     #[arg(long, value_name = "BITS", num_args = 0..=1, default_missing_value = "2048", value_parser = bits)]
     rsa: Option<usize>,
 }
@@ -58,8 +58,6 @@ fn bits(text: &str) -> Result<usize, &'static str> {
         "2048" => Ok(2048),
         "3072" => Ok(3072),
         "4096" => Ok(4096),
-        _ => Err(
-            "an RSA key has 2048, 3072 or 4096 bits; what else the command needs goes before --rsa",
-        ),
+        _ => Err("an RSA key must have 2048, 3072 or 4096 bits; other arguments go before --rsa"),
     }
 }

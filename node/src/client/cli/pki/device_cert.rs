@@ -21,7 +21,7 @@ pub(super) struct DeviceCertArgs {
     #[arg(long, value_name = "ID", value_parser = ModuleId::parse)]
     module: Option<ModuleId>,
 
-    /// Without an authority: the hub gets to know it by its thumbprint
+    /// Without a CA: the hub gets to know it by its thumbprint
     #[arg(long)]
     self_signed: bool,
 
@@ -31,7 +31,7 @@ pub(super) struct DeviceCertArgs {
     #[command(flatten)]
     key: KeyArgs,
 
-    /// Folder for the new files [default: the authority's]
+    /// Folder for the new files [default: the CA's]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 

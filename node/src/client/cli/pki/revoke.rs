@@ -16,7 +16,7 @@ pub(super) struct RevokeArgs {
     #[arg(value_name = "FILE")]
     certificates: Vec<PathBuf>,
 
-    /// Folder of the authority
+    /// Folder of the CA
     #[arg(long, value_name = "DIR", default_value = "device-pki")]
     pki: PathBuf,
 

@@ -22,7 +22,7 @@ impl ThumbprintArgs {
         for (number, file) in self.certificates.iter().enumerate() {
             let found = certificates_from(&files::read_bytes(file)?)
                 .map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;
-            // The certificates after the first are its authorities.
+            // The certificates after the first are its CAs.
             let own = found.first().map_or(&[][..], Vec::as_slice);
             let facts = CertificateFacts::read(own)
                 .map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;

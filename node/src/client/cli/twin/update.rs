@@ -23,7 +23,7 @@ Examples:
   jq .desired backup.json | roost twin update thermostat-1 --replace --desired -
 
 Objects are merged, and null removes a property, unless --replace is given; null in place of an
-object removes all of it. Other members stay as they are. A connected device is told of desired
+object removes all of it. Other fields stay as they are. A connected device is told of desired
 properties at once.";
 
 /// Change tags and desired properties of a device or module

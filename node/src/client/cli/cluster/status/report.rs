@@ -114,7 +114,7 @@ fn partitions(status: &Status) -> Table {
     let mut table = Table::new(["partition", "leader", "replicas", "voters"]);
     for partition in &status.partitions {
         let leader = partition.leader;
-        // A node of the first release asks no others, and knows nothing of partitions that it holds no copy of.
+        // A node of release 0.1 asks no others, and knows nothing of partitions that it holds no replica of.
         let is_unknown = status.problems.is_none() && partition.voters.is_empty();
         let none = if is_unknown { "?" } else { "-" };
         let voters = match partition.copies.as_slice() {
