@@ -56,7 +56,7 @@ chaos: ## break a cluster for MINUTES=10 (FAULTS=kill,pause,…; as root: networ
 
 package: ## build a Debian package and an archive with checksums into dist/
 	@$(SETUP) build
-	@scripts/build.sh
+	@scripts/build.sh --features roost-engine/no-seeded-bugs
 	@scripts/package.sh
 
 test-install: ## as root: install, upgrade (from OLD=BINARY), rescue and restore in Debian containers

@@ -1,6 +1,7 @@
 //! Deliberate bugs that test whether the simulation's checks find them.
 //!
-//! A process has none until it plants one. The simulation does so on request; a node cannot.
+//! A process has none until it plants one. The simulation does so on request; a node cannot. Packages are built with
+//! the feature `no-seeded-bugs`, so they do not contain the branches at all.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -55,13 +56,14 @@ impl SeededBug {
         }
     }
 
-    /// Lets this process have it, and no other one, from now on.
+    /// Lets this process have it, and no other one, from now on. Has no effect with the feature `no-seeded-bugs`.
     pub fn plant(self) {
         PLANTED.store(self as u8 + 1, Ordering::Relaxed);
     }
 
     /// Whether this process has it.
+    #[inline]
     pub fn is_in(self) -> bool {
-        PLANTED.load(Ordering::Relaxed) == self as u8 + 1
+        !cfg!(feature = "no-seeded-bugs") && PLANTED.load(Ordering::Relaxed) == self as u8 + 1
     }
 }
