@@ -133,6 +133,26 @@ fn the_arrows_between_the_rooms_of_a_crate_point_one_way() {
 }
 
 #[test]
+fn the_name_of_a_duration_says_what_it_limits() {
+    const CRATES: [&str; 4] = ["api/edge", "cluster", "node", "storage/engine"];
+    const UNITS: [&str; 3] = ["SECOND", "DAY", "YEAR"];
+    let mut offences = Vec::new();
+    for file in source::Halves::all() {
+        if CRATES.iter().any(|folder| file.path.starts_with(folder)) {
+            let names = file.product.lines().filter_map(|line| {
+                let (name, _) = line.strip_prefix("const ")?.split_once(": Duration =")?;
+                (!name.contains('_') && !UNITS.contains(&name)).then_some(name)
+            });
+            offences.extend(names.map(|name| format!("{}: {name}", file.path.display())));
+        }
+    }
+    assert!(
+        offences.is_empty(),
+        "one-word durations (write QUERY_TIMEOUT, RETRY_DELAY): {offences:#?}"
+    );
+}
+
+#[test]
 fn comments_and_docs_cite_only_files_of_the_project() {
     let offences = citations::dangling().join("\n");
     assert!(offences.is_empty(), "cited files are missing:\n{offences}");

@@ -22,7 +22,7 @@ use crate::metrics;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CertificatePaths {
-    /// The cluster's certificate authority; only what it signed is let in.
+    /// The cluster's certificate authority; only certificates that it signed are accepted.
     pub ca: PathBuf,
     /// The node's certificate, then any intermediate ones. Carries the DNS name
     /// `node-{id}.roost.internal` and may be used as client and as server.

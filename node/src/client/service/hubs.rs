@@ -54,7 +54,7 @@ impl HubSummary {
             "hub",
             "state",
             "partitions",
-            "copies",
+            "replicas",
             "nodes",
             "aliases",
             "addresses",

@@ -42,29 +42,6 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["tells the truth"], "honours fsync"),
 ];
 
-/// Pages that still have retired words. Add none.
-const NOT_REWORDED: &[&str] = &[
-    "docs/guides/endpoints.md",
-    "docs/guides/routing.md",
-    "docs/internals/architecture.md",
-    "docs/internals/bounds.md",
-    "docs/internals/cluster.md",
-    "docs/internals/decisions.md",
-    "docs/internals/promises.md",
-    "docs/operations/backup.md",
-    "docs/operations/hubs.md",
-    "docs/operations/install.md",
-    "docs/operations/monitoring.md",
-    "docs/operations/troubleshooting.md",
-    "docs/operations/upgrades.md",
-    "docs/reference/commands.md",
-    "docs/reference/compatibility.md",
-    "docs/reference/errors.md",
-    "docs/reference/metrics.md",
-    "docs/reference/node-settings.md",
-    "docs/reference/settings.md",
-];
-
 /// Every Markdown file by its path.
 fn pages() -> BTreeMap<PathBuf, String> {
     let mut files = tree::all_files();
@@ -197,8 +174,7 @@ fn quoted_code_is_that_of_the_examples() {
 
 #[test]
 fn the_manual_uses_no_retired_word() {
-    let mut pages = pages();
-    pages.retain(|page, _| !NOT_REWORDED.iter().any(|exempt| page == Path::new(exempt)));
+    let pages = pages();
     let found = pages.iter().map(|(page, text)| (page, retired_words(text)));
     let found = BTreeMap::from_iter(found.filter(|(_, words)| !words.is_empty()));
     assert!(found.is_empty(), "retired words: {found:#?}");

@@ -41,7 +41,7 @@ impl ListArgs {
             "kind",
             "health",
             "waiting",
-            "set aside",
+            "dead letters",
             "lost",
             "error",
         ]);
@@ -161,7 +161,7 @@ fn print_lanes(endpoint: &Value) {
         "waiting",
         "since",
         "failing since",
-        "set aside",
+        "dead letters",
         "lost",
     ]);
     for lane in lanes(endpoint) {
@@ -191,7 +191,7 @@ fn print_lanes(endpoint: &Value) {
         .flatten()
         .collect();
     set_aside.sort_by_key(|one| text_of(one, "time"));
-    let mut table = Table::new(["set aside", "at", "reason"]);
+    let mut table = Table::new(["dead letter", "at", "reason"]);
     for one in &set_aside[set_aside.len().saturating_sub(SHOWN)..] {
         table.row(["event", "time", "reason"].map(|member| cell(&one[member])));
     }
