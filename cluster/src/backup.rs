@@ -24,7 +24,7 @@ use crate::net::message_kinds;
 use crate::net::rpc::{Lane, Stream};
 
 const VERSION: u8 = 1;
-/// For a replica to learn that it is up to date.
+/// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const PAGE_BYTES: usize = 512 << 10;
 /// Pieces that are read ahead of the socket.

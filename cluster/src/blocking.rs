@@ -86,7 +86,7 @@ pub(crate) fn here<T>(work: impl FnOnce() -> T) -> T {
 // === impl InPlace ===
 
 impl InPlace {
-    /// From now on, on this thread.
+    /// Runs blocking work in place on this thread from now on.
     pub fn enter() -> InPlace {
         IN_PLACE.set(Some(Duration::ZERO));
         InPlace {

@@ -17,17 +17,17 @@ use crate::address_daemon::{AddressKeeper, ClientConnection};
 /// What a node says of an address.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum AddressState {
-    /// It is not the holder, and could be.
+    /// The node is not the holder, but could be.
     Able,
-    /// It cannot hold the address, for this reason.
+    /// The node cannot hold the address, for this reason.
     Unable(String),
-    /// It is the holder, and waits for its lease or for the former holder to let go.
+    /// The node is the holder, and waits for its lease or for the former holder to let go.
     Taking,
-    /// It has the address.
+    /// The node has the address.
     Held,
-    /// It is the holder, and leaves the address to the conflicting host with this hardware address.
+    /// The node is the holder, and leaves the address to the conflicting host with this hardware address.
     Occupied(String),
-    /// It has the address, and a conflicting host with this hardware address has come to answer for it, too.
+    /// The node has the address, and a conflicting host with this hardware address answers for it too.
     Contested(String),
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Lease {
     pub(crate) expiry: watch::Sender<Duration>,
     pub(crate) state: Mutex<AddressState>,
     pub(crate) stop: CancellationToken,
-    /// Once it has ended: whether the address had to be taken off the interface for that.
+    /// Set when the lease ends: whether the address had to be removed from the interface.
     pub(crate) released: watch::Sender<Option<bool>>,
 }
 

@@ -13,7 +13,7 @@ use crate::metrics;
 #[derive(Debug, Clone)]
 pub struct FileBudget {
     regular: Arc<Pool>,
-    /// For operators and back ends, while the regular files are all in use.
+    /// The reserve for operators and back ends, while the regular files are all in use.
     spare: Arc<Pool>,
     rejected: Arc<AtomicU64>,
 }

@@ -14,7 +14,7 @@ use roost_model::{CertificateChain, codec};
 
 pub use listener::{TunnelError, bind};
 
-/// Of the chain's encoding.
+/// The version of the chain's encoding.
 const CHAIN_VERSION: u8 = 1;
 
 /// Longest encoding of a chain: its bytes, and a few for each of its certificates.
@@ -25,7 +25,7 @@ const MAGIC: &str = "ROOST/1 ";
 /// Longest line, its end included. An IPv6 address with scope and port takes 58 characters.
 const MAX_LINE: usize = 128;
 
-/// Of a blank and the length of a chain, in characters.
+/// The most characters that a blank and the length of a chain take.
 const MAX_LENGTH: usize = 8;
 
 /// Encodes the preface of a connection from `peer`, with its certificates if it has shown any.

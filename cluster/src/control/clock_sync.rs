@@ -27,7 +27,7 @@ use crate::shared::Shared;
 use crate::time::{ClusterClock, TimeSource, millis};
 
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
-/// Until the time is known a node waits for it.
+/// The interval while the time is unknown; the node does not serve until then.
 const INITIAL_SYNC_INTERVAL: Duration = Duration::from_millis(50);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Milliseconds by which the time moves without a word.
@@ -38,7 +38,7 @@ const FAR: u64 = 60_000;
 /// The voters on the time, and the latest readings of all nodes' clocks.
 struct Round {
     peers: BTreeMap<NodeId, PeerClock>,
-    /// From where, and since when, the way is counted that the time has moved.
+    /// The offset and the uptime from which movements of the time are measured.
     anchor: (i64, Duration),
     warnings: ClockSkewWarnings,
     dates: Dates,
@@ -49,7 +49,7 @@ struct Vote {
     voters: BTreeSet<NodeId>,
     /// Offsets of wall clocks to this machine's uptime.
     heard: Vec<i64>,
-    /// Voters that can be reached and run the first release, which does not tell its clock.
+    /// Voters that can be reached and run release 0.1, which does not tell its clock.
     silent: usize,
 }
 
@@ -165,7 +165,7 @@ impl Round {
         clock.set_source(source);
     }
 
-    /// After the time has moved far, however slowly, nothing is dropped for its age for a while.
+    /// Suspends expiry by age for a while after the time has moved far, however slowly.
     fn settle(&mut self, shared: &Shared, moved: i64, (heard, voters): (usize, usize)) {
         let clock = &shared.clock;
         let (offset, now) = (clock.offset().unwrap_or_default(), clock.uptime());
@@ -205,7 +205,7 @@ impl Round {
         }
     }
 
-    /// By how much the clocks of all nodes that were just heard are ahead of the cluster's time.
+    /// The offsets from the cluster's time of the clocks of all nodes that were just heard.
     fn offsets(&self, shared: &Shared) -> BTreeMap<NodeId, i64> {
         let Some(time) = shared.clock.offset() else {
             return BTreeMap::new();

@@ -91,7 +91,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Whether this node has a part in a hub.
 enum Presence {
     Here,
-    /// It is to have no replica, has none open, and none has a log on its disk.
+    /// The node has no replica of the hub: none assigned, none open, and no log on disk.
     Gone,
 }
 

@@ -32,7 +32,7 @@ use crate::shared::{Cluster, Shared};
 pub const DEFAULT_MOVE_RATE: u64 = 50_000_000;
 /// A new node needs this much more room than the replicas have that it gets.
 const HEADROOM: f64 = 1.1;
-/// For elections that are under way when a move is asked for.
+/// How long a new move waits for elections that are under way.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -33,7 +33,7 @@ use crate::replica::group::Group;
 use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
-/// For elections that are under way, and voters that are just being changed.
+/// How long a removal waits for elections and membership changes that are under way.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A leader that has lost its majority does not confirm that it leads.

@@ -37,7 +37,7 @@ pub(crate) struct NodeReport {
     pub(crate) disk_bytes: f64,
     /// The peers to which it has a link.
     pub(crate) reaches: BTreeSet<NodeId>,
-    /// By group.
+    /// The node's replicas, by group.
     pub(crate) replicas: BTreeMap<u32, ReplicaReport>,
 }
 

@@ -18,9 +18,9 @@ pub(crate) mod barrier;
 /// The requirement on a replica that is to answer a reader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fitness {
-    /// It hears from its leader and keeps up.
+    /// The replica hears from its leader and keeps up.
     InTouch,
-    /// It is whole: for when none is in touch, as during an election.
+    /// The replica is complete: the fallback when none is in touch, as during an election.
     Whole,
 }
 

@@ -67,9 +67,9 @@ pub struct PeerStream {
 /// The identity that a peer proved when it connected.
 #[derive(Debug, Clone)]
 pub enum Credential {
-    /// It holds the key of this end-entity certificate, which the cluster's CA signed.
+    /// The peer holds the key of this end-entity certificate, which the cluster's CA signed.
     Certificate(CertificateDer<'static>),
-    /// It is this node; only transports that cannot be lied to say so.
+    /// The peer is this node; only transports that cannot be lied to say so.
     Node(NodeId),
 }
 

@@ -30,7 +30,7 @@ const VERSION: u8 = 1;
 const AHEAD: [u64; 6] = [0, 16, 0, 256, 0, 4096];
 /// How long a replica waits for the named entry.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-/// For a replica to read all its rows.
+/// How long a replica may take to read all its rows.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 const ASK_DEADLINE: Duration = Duration::from_secs(2);
 
@@ -42,7 +42,7 @@ pub struct Comparison {
     pub partition: u16,
     /// That entry.
     pub applied_index: u64,
-    /// By node, in hexadecimal digits; null for one that did not answer.
+    /// The fingerprints by node, in hexadecimal digits; null for one that did not answer.
     pub replicas: BTreeMap<u64, Option<String>>,
 }
 

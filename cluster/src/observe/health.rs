@@ -37,7 +37,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Whether a node serves, and if not, what it waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Readiness {
-    /// Nothing when the node serves.
+    /// What the node waits for; empty when it serves.
     pub waiting_for: Vec<String>,
 }
 

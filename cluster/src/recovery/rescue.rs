@@ -21,7 +21,7 @@ use crate::replica::confirm::is_majority;
 use crate::replica::storage::switch;
 use crate::storage_error::StorageError;
 
-/// For a node to prove that it lives.
+/// How long a node may take to prove that it is alive.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The replicas that the survivors hold. Its methods block on the disk.
@@ -31,7 +31,7 @@ pub struct Rescue {
     dir: PathBuf,
     /// This node first.
     survivors: Vec<Survivor>,
-    /// At the end of the longest log of the meta group.
+    /// The state at the end of the meta group's longest log.
     state: MetaState,
     meta: Replicas,
     /// In the order of the placements in `state`.

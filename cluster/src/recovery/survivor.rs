@@ -46,11 +46,11 @@ pub struct StoredReplica {
 /// The acknowledged writes that a replica may lack, by its last role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Completeness {
-    /// It was no voter: it was still being filled, or had been let go. Anything may be missing.
+    /// The replica was no voter: it was still being filled, or had been dropped. Anything may be missing.
     Partial,
-    /// It followed; the others may have acknowledged later writes without it.
+    /// The replica followed; the others may have acknowledged later writes without it.
     Followed,
-    /// It led, and lacks nothing unless the others elected a successor without it.
+    /// The replica led, and lacks nothing unless the others elected a successor without it.
     Led,
 }
 

@@ -36,7 +36,7 @@ use crate::replica::raft::server::RaftServer;
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(1500);
 const CLAIM_BYTES: usize = 12;
 
-/// To lead a group in a term.
+/// A node's claim to lead a group in a term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Claim {
     pub(crate) group: GroupId,

@@ -174,7 +174,7 @@ pub(crate) fn mark_diverged(state: &StateStore, finding: &str) -> Result<(), Eng
     state.flush()
 }
 
-/// For a database that founds a cluster of its own.
+/// Clears the mark of divergence in a database that founds a cluster of its own.
 pub(crate) fn clear_diverged(state: &StateStore) -> Result<(), EngineError> {
     let mut batch = Batch::default();
     batch.delete(roost_partition::META_TABLE, DIVERGED_ROW);

@@ -78,7 +78,7 @@ impl Contents {
         found.with_context(|| format!("its hub has no partition {id}"))
     }
 
-    /// After the last frame.
+    /// Checks the contents after the last frame.
     pub(crate) fn finish(self) -> anyhow::Result<Backup> {
         let backup = self.backup.context("it holds no hub")?;
         for (id, partition) in backup.partitions.iter().enumerate() {

@@ -25,7 +25,7 @@ pub(crate) enum Kind {
     Hub = 1,
     /// A chunk of a partition's rows.
     Rows = 2,
-    /// Nothing: the partition's rows so far do not count, because their connection broke.
+    /// No payload: the partition's rows so far do not count, because their connection broke.
     Discard = 3,
     /// A page of a partition's events.
     Events = 4,

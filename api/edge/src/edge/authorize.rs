@@ -55,7 +55,7 @@ impl Edge {
         })
     }
 
-    /// For how long the token of a request is still valid; zero once it has expired.
+    /// How long the token of a request is still valid; zero once it has expired.
     pub fn token_left(&self, principal: &Principal) -> Duration {
         principal.expires_at.since(self.now())
     }

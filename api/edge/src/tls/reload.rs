@@ -63,7 +63,7 @@ impl ServerTls {
         })
     }
 
-    /// For the listeners. Their handshakes always see the newest certificates.
+    /// The listeners' configuration. Their handshakes always see the newest certificates.
     pub fn config(&self) -> &Arc<ServerConfig> {
         &self.config
     }

@@ -11,7 +11,7 @@ use crate::sim::history::{Call, History, Outcome, Value};
 use crate::sim::node::Services;
 use crate::sim::world::SECOND_HUB;
 
-/// Between two attempts.
+/// The delay between two attempts.
 const RETRY: Duration = Duration::from_millis(100);
 
 /// The changes that all operators try to make.

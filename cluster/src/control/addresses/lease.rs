@@ -17,10 +17,10 @@ use crate::shared::Shared;
 /// After this long the former holder's lease has ended, also if its clock is 5 % slow and this node's 5 % fast.
 /// Whoever answers for the address then is a conflicting host.
 const FORMER_LEASE_EXPIRY: Duration = ADDRESS_RIGHT.saturating_add(Duration::from_millis(500));
-/// Between probes while the former holder answers, and while a conflicting host does.
+/// The intervals of probes while the former holder answers, and while a conflicting host does.
 const TAKEOVER_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// Between probes for a conflicting host that comes while the address is held.
+/// The interval of probes for address conflicts while the address is held.
 const HELD_PROBE_INTERVAL: Duration = Duration::from_secs(30);
 /// A holder without a lease for so long asks to be replaced.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(2);

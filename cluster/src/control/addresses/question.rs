@@ -23,7 +23,7 @@ use crate::replica::raft::encoding::term_of;
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
-/// For answers that wait for nothing but the daemon.
+/// The timeout for answers that wait only for the address daemon.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
 /// Probes tell when a former holder does not answer in this time.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(100);

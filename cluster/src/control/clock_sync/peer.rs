@@ -12,7 +12,7 @@ use crate::time::millis;
 const ROUNDS: usize = 8;
 /// An answer older than this says nothing of now.
 const MAX_ANSWER_AGE: Duration = Duration::from_secs(3);
-/// By how many milliseconds two uptimes may drift apart over the rounds that are looked at.
+/// Milliseconds by which two uptimes may drift apart over the rounds that are kept.
 const DRIFT: i64 = 20;
 
 /// The clocks of one other node, by this machine's uptime.
@@ -28,7 +28,7 @@ pub(super) struct PeerClock {
 /// The relation of both machines' uptimes, from one answer.
 #[derive(Debug, Clone, Copy)]
 struct Round {
-    /// By how many milliseconds the peer's is ahead.
+    /// Milliseconds by which the peer's uptime is ahead.
     ahead: i64,
     /// How wrong that may be.
     error: i64,
@@ -75,7 +75,7 @@ impl PeerClock {
         self.heard_at = Duration::from_millis(answered as u64);
     }
 
-    /// By how much the peer's uptime is ahead of this machine's.
+    /// The offset of the peer's uptime from this machine's.
     pub(super) fn ahead(&self) -> i64 {
         let fastest = self.rounds.iter().min_by_key(|round| round.error);
         fastest.map_or(0, |round| round.ahead)

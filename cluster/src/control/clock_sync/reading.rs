@@ -17,7 +17,7 @@ pub(super) struct Reading {
     pub(super) wall: Timestamp,
     /// The cluster's time, if the node knows it.
     pub(super) agreed: Option<Timestamp>,
-    /// For how long it drops nothing for its age.
+    /// How much longer the node suspends expiry by age.
     pub(super) unsettled_for: Duration,
 }
 

@@ -20,7 +20,7 @@ pub enum CallError {
     Refused {
         /// The application's code, or one of the constants of [`Refused`].
         code: u16,
-        /// For the log.
+        /// A description for the log.
         message: String,
     },
     /// The link broke while the call was under way; the peer may have acted.
@@ -37,7 +37,7 @@ pub enum CallError {
 pub struct Refused {
     /// The application's code. Codes from `0xff00` on belong to the mux.
     pub code: u16,
-    /// For the log; cut after 1 KiB.
+    /// A description for the log; cut after 1 KiB.
     pub message: String,
 }
 

@@ -51,7 +51,7 @@ pub(crate) enum HelloError {
 // === impl Lane ===
 
 impl Lane {
-    /// For log lines.
+    /// The name in log lines.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Lane::Control => "control",

@@ -15,7 +15,7 @@ use crate::observe::status::{ClusterStatus, describe_difference};
 /// A disk is full below both of these: the next flush of a database may not fit.
 const FULL_BYTES: f64 = (128u64 << 20) as f64;
 const FULL_SHARE: f64 = 0.05;
-/// It is nearly full below both of these.
+/// A disk is nearly full when its free space is below both of these.
 const NEARLY_FULL_BYTES: f64 = (1u64 << 30) as f64;
 const NEARLY_FULL_SHARE: f64 = 0.15;
 

@@ -17,7 +17,7 @@ const BATCH: &str = "application/vnd.microsoft.iothub.json";
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Draft {
     pub(crate) body: Vec<u8>,
-    /// By the names of the headers: `iothub-messageid`, `iothub-app-<name>`.
+    /// The properties by header name: `iothub-messageid`, `iothub-app-<name>`.
     pub(crate) properties: Vec<(String, String)>,
     /// `none`, `positive`, `negative` or `full`.
     pub(crate) ack: Option<String>,

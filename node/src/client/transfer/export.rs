@@ -18,7 +18,7 @@ use crate::output::JsonLines;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Attempts before it is given up.
 const TRIES: u32 = 5;
-/// Between two of them.
+/// The delay between two attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const BUFFER_BYTES: usize = 1 << 20;
 /// The header that names what the policy may not see.

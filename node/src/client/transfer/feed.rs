@@ -25,7 +25,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A device that the hub is done with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Done {
-    /// In the file.
+    /// The line number in the file.
     pub(super) line: u64,
     /// Why it failed, if it did.
     pub(super) error: Option<Map<String, Value>>,

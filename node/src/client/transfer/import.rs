@@ -21,7 +21,7 @@ use crate::{files, output};
 
 /// The hub tells its progress twice a second; a stream silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
-/// Between two attempts.
+/// The delay between two attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Attempts that may come to nothing, one after the other.
 const TRIES: u32 = 30;

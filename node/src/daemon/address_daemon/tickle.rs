@@ -11,7 +11,7 @@ use roost_cluster::ClientConnection;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::time::sleep;
 
-/// So many are sent at once, with this pause after them: 10,000 a second.
+/// The size of a burst, and the pause after it: 10,000 a second.
 const BURST: usize = 100;
 const BURST_INTERVAL: Duration = Duration::from_millis(10);
 /// All are sent again after the second announcement, in case the first was lost.

@@ -61,7 +61,7 @@ pub(crate) enum Direction {
 /// The result of ending one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Ended {
-    /// It had not ended before.
+    /// Whether the stream was still open.
     pub(crate) first: bool,
     /// Both directions have ended: the connection may forget the stream.
     pub(crate) over: bool,

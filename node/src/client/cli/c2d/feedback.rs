@@ -9,7 +9,7 @@ use crate::client::cli::duration;
 use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::{Paint, json, one_line, say};
 
-/// Between two looks when there is nothing.
+/// The interval of polls while there is no feedback.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Print what became of messages that were sent with --ack; printed records are completed
