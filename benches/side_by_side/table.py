@@ -2,7 +2,6 @@
 
 import os
 import platform
-from datetime import datetime, timezone
 from pathlib import Path
 
 from measure import Throughput
@@ -23,8 +22,7 @@ def machine() -> str:
         if line.startswith("model name"):
             model = line.split(":", 1)[1].strip()
             break
-    today = datetime.now(timezone.utc).date()
-    return f"{today}, {os.cpu_count()} cores ({model}), Linux {platform.release()}"
+    return f"{os.cpu_count()} cores ({model}), Linux {platform.release()}"
 
 
 def row(*cells: str) -> str:
