@@ -25,7 +25,7 @@ A CA whose key is elsewhere:
   roost ca verify factory --proof proof.pem        a certificate for that code, signed there
   roost ca crl factory crl.pem                     its revocation list";
 
-/// Manage the certificate authorities of devices
+/// Manage the CAs that issue device certificates
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct CaArgs {
