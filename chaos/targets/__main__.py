@@ -36,6 +36,8 @@ KINDS = {
     "rabbitmq": brokers.Rabbit,
     "service-bus": brokers.RabbitAsServiceBus,
     "plain-kafka": variants.PlainKafka,
+    "self-signed-kafka": variants.SelfSignedKafka,
+    "locked-minio": variants.LockedMinio,
     "plain-nats": variants.PlainNats,
     "nats-credentials": variants.NatsWithCredentials,
     "plain-mosquitto": variants.PlainMosquitto,

@@ -11,8 +11,9 @@ from typing import Any
 
 import brokers
 import databases
+import files
 import webhook
-from server import MAX_BYTES, PASSWORD, USER, fault, program
+from server import MAX_BYTES, PASSWORD, USER, Target, fault, program
 
 Fields = dict[str, Any]
 
@@ -32,6 +33,38 @@ class Fronted:
         if self.front:
             self.front.kill()
             self.front.wait()
+
+
+def sign_itself(target: Target) -> None:
+    """Replaces a target's certificate by the one that `openssl req -x509` makes."""
+    request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=server"]
+    request += ["-addext", f"subjectAltName=IP:{target.host}"]
+    request += ["-keyout", str(target.key), "-out", str(target.certificate)]
+    subprocess.run([program("openssl"), *request], check=True, capture_output=True)
+
+
+class SelfSignedKafka(brokers.Kafka):
+    def begin(self) -> None:
+        self.other_trust = self.trust()
+        sign_itself(self)
+        self.ca = self.certificate
+        super().begin()
+
+    def faults(self) -> list[Fields]:
+        return [fault(self.other_trust, "Transient", "invalid peer certificate")]
+
+
+class LockedMinio(files.Minio):
+    """Its bucket has Object Lock, and keeps every file for a day."""
+
+    def prepare(self) -> None:
+        from minio.objectlockconfig import DAYS, ObjectLockConfig
+
+        self.client().make_bucket("events", object_lock=True)
+        self.client().set_object_lock_config("events", ObjectLockConfig("COMPLIANCE", 1, DAYS))
+
+    def faults(self) -> list[Fields]:
+        return []
 
 
 class PlainKafka(brokers.Kafka):
@@ -169,10 +202,7 @@ class SelfSignedPostgres(databases.Postgres):
     """Its certificate is the one that `openssl req -x509` makes."""
 
     def begin(self) -> None:
-        request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=db"]
-        request += ["-addext", f"subjectAltName=IP:{self.host}"]
-        request += ["-keyout", str(self.key), "-out", str(self.certificate)]
-        subprocess.run([program("openssl"), *request], check=True, capture_output=True)
+        sign_itself(self)
         super().begin()
 
     def endpoint(self) -> Fields:

@@ -85,6 +85,10 @@ pub trait Sink: Send {
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>>;
 
+    /// Leaves the endpoint's name out of message ids; see
+    /// [`HubRouting::has_short_ids`](roost_model::routing::HubRouting::has_short_ids).
+    fn use_short_ids(&mut self) {}
+
     /// The size of the file so far.
     fn file_bytes(&self) -> u64 {
         0

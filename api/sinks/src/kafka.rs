@@ -1,5 +1,7 @@
 //! The Kafka protocol. The record's key is the device's id, and the idempotent producer keeps each partition's order.
 
+mod relay;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +18,8 @@ use crate::dial::{Dialer, Server};
 use crate::failure::{Deadline, describe};
 use crate::forms::headers;
 use crate::invalid::{InvalidSetting, first_url, invalid, urls};
+use crate::tls::Tls;
+use relay::Relay;
 
 const DEFAULT_PORT: u16 = 9092;
 /// Together below the lane's own timeout, so that the client names the cause.
@@ -30,13 +34,16 @@ const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 pub(crate) struct Settings {
     servers: Vec<Server>,
-    security: AuthConfig,
+    sasl: AuthConfig,
+    /// For the client, and for a [`Relay`].
+    tls: Option<(TlsConfig, Tls)>,
     topic: String,
     batch_bytes: usize,
 }
 
 struct KafkaSink {
     producer: Producer,
+    _relay: Option<Relay>,
     batch_bytes: usize,
     /// How many of the next messages go one by one, because the topic has refused a batch.
     alone: usize,
@@ -44,10 +51,10 @@ struct KafkaSink {
     topic: String,
 }
 
-fn security(endpoint: &Endpoint) -> Result<AuthConfig, InvalidSetting> {
+fn sasl(endpoint: &Endpoint) -> Result<AuthConfig, InvalidSetting> {
     let password = endpoint.password.as_ref().map_or("", Secret::expose);
     let mechanism = endpoint.mechanism.as_deref().map(str::to_ascii_uppercase);
-    let auth = match (endpoint.username.as_deref(), mechanism.as_deref()) {
+    Ok(match (endpoint.username.as_deref(), mechanism.as_deref()) {
         (None, None) => AuthConfig::plaintext(),
         (None, Some(_)) => return Err(InvalidSetting::Needs("a mechanism", "a username")),
         (Some(name), None | Some("PLAIN")) => AuthConfig::sasl_plain(name, password),
@@ -59,22 +66,20 @@ fn security(endpoint: &Endpoint) -> Result<AuthConfig, InvalidSetting> {
                 "expected PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
             ));
         }
-    };
-    if first_url(endpoint)?.scheme() == "kafka" {
-        return Ok(auth);
-    }
+    })
+}
+
+fn client_tls(endpoint: &Endpoint) -> TlsConfig {
     let tls = match &endpoint.ca_certificate {
         Some(pem) => TlsConfig::new().with_ca_cert_pem(pem.as_str()),
         None => TlsConfig::new().with_native_roots(),
     };
-    Ok(
-        auth.with_tls(match (&endpoint.client_certificate, &endpoint.client_key) {
+    match (&endpoint.client_certificate, &endpoint.client_key) {
             (Some(chain), Some(key)) => {
                 tls.with_client_cert_pem(chain.as_str(), key.expose().as_bytes().to_vec())
             }
             _ => tls,
-        }),
-    )
+    }
 }
 
 impl Settings {
@@ -94,7 +99,9 @@ impl Settings {
                 .iter()
                 .map(|url| Server::of(url, DEFAULT_PORT))
                 .collect(),
-            security: security(endpoint)?,
+            sasl: sasl(endpoint)?,
+            tls: Tls::parse_if(first_url(endpoint)?.scheme() != "kafka", endpoint)?
+                .map(|tls| (client_tls(endpoint), tls)),
             topic,
             batch_bytes: limit.unwrap_or(BATCH_BYTES).clamp(1, BATCH_BYTES) as usize,
         })
@@ -105,16 +112,46 @@ impl Settings {
         to: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        let servers = dialer.usable(self.servers.into_iter()).await?;
-        let servers: Vec<_> = servers.iter().map(Server::to_string).collect();
-        let (has_tls, has_sasl) = (self.security.requires_tls(), self.security.requires_sasl());
+        let servers = dialer.usable(self.servers.iter().cloned()).await?;
+        let servers = Vec::from_iter(servers.iter().map(Server::to_string)).join(",");
+        let mut relay = None;
+        let mut opened = self.open(to, &servers, None).await;
+        if let (Err(failure), Some((_, tls))) = (&opened, &self.tls)
+            && failure.reason.contains("CaUsedAsEndEntity")
+        {
+            let relay = relay.insert(Relay::start(dialer.clone(), tls.clone()).await?);
+            let relayed = self.open(to, &servers, Some(relay)).await;
+            opened = relayed.map_err(|failure| relay.last_failure().unwrap_or(failure));
+        }
+        Ok(Box::new(KafkaSink {
+            producer: opened?,
+            _relay: relay,
+            batch_bytes: self.batch_bytes,
+            alone: 0,
+            hub: to.hub.clone(),
+            topic: self.topic,
+        }))
+    }
+
+    async fn open(
+        &self,
+        to: &Destination,
+        servers: &str,
+        relay: Option<&Relay>,
+    ) -> Result<Producer, Failure> {
+        let (has_tls, has_sasl) = (self.tls.is_some(), self.sasl.requires_sasl());
         let explain = |error: KrafkaError| with_hint(failure(&error), has_tls, has_sasl);
-        let builder = Kafka::builder(servers.join(","))
+        let builder = Kafka::builder(servers)
             .client_id(format!("roost-{}-{}", to.hub.short(), to.partition))
-            .security(self.security)
             .max_response_size(MAX_RESPONSE_BYTES)
             .connect_timeout(REQUEST_TIMEOUT)
             .request_timeout(REQUEST_TIMEOUT);
+        let sasl = self.sasl.clone();
+        let builder = match (relay, &self.tls) {
+            (Some(relay), _) => builder.security(sasl).proxy(relay.proxy.clone()),
+            (None, Some((tls, _))) => builder.security(sasl.with_tls(tls.clone())),
+            (None, None) => builder.security(sasl),
+        };
         let kafka = Box::pin(builder.connect()).await.map_err(explain)?;
         let builder = kafka
             .producer()
@@ -123,13 +160,7 @@ impl Settings {
             .max_block(REQUEST_TIMEOUT)
             .delivery_timeout(DELIVERY_TIMEOUT)
             .metrics_push(false);
-        Ok(Box::new(KafkaSink {
-            producer: Box::pin(builder.build()).await.map_err(explain)?,
-            batch_bytes: self.batch_bytes,
-            alone: 0,
-            hub: to.hub.clone(),
-            topic: self.topic,
-        }))
+        Box::pin(builder.build()).await.map_err(explain)
     }
 }
 

@@ -39,7 +39,8 @@ pub(crate) struct Settings {
 struct JetStream {
     connection: Connection,
     hub: HubName,
-    endpoint: String,
+    /// None where ids are short.
+    endpoint: Option<String>,
     subject: Template,
 }
 
@@ -91,7 +92,7 @@ impl Settings {
         Ok(Box::new(JetStream {
             connection: opened?,
             hub: to.hub.clone(),
-            endpoint: to.endpoint.name.to_ascii_lowercase(),
+            endpoint: Some(to.endpoint.name.to_ascii_lowercase()),
             subject: self.subject,
         }))
     }
@@ -100,10 +101,13 @@ impl Settings {
 /// Leaves out names that NATS cannot carry, and those by which a device could command the stream.
 ///
 /// A stream compares ids whatever their subjects, so the id has the endpoint. Its time tells the event from one of
-/// another hub that had this name.
-pub(crate) fn header_block(hub: &HubName, endpoint: &str, message: &RoutedMessage) -> String {
-    let (id, time) = (global_id(hub, message), message.enqueued_at.as_millis());
-    let mut block = format!("NATS/1.0\r\nNats-Msg-Id: {id}/{endpoint}/{time}\r\n");
+/// another hub that had this name. Without an endpoint the id is that of release 0.2.
+pub(crate) fn header_block(hub: &HubName, endpoint: Option<&str>, message: &RoutedMessage) -> String {
+    let mut block = format!("NATS/1.0\r\nNats-Msg-Id: {}", global_id(hub, message));
+    if let Some(endpoint) = endpoint {
+        let _ = write!(block, "/{endpoint}/{}", message.enqueued_at.as_millis());
+    }
+    block += "\r\n";
     for (name, value) in headers(hub, message) {
         if !name.is_empty() && name.parse::<HeaderName>().is_ok() && !has_prefix(name, "nats-") {
             let _ = write!(block, "{name}: {}\r\n", value.replace(['\r', '\n'], " "));
@@ -122,7 +126,7 @@ impl JetStream {
         let mut open = 0;
         self.connection.begin_batch();
         for (place, message) in batch.iter().enumerate() {
-            let headers = header_block(&self.hub, &self.endpoint, message);
+            let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
             let (size, limit) = (
                 headers.len() + message.event.body.len(),
                 self.connection.max_payload,
@@ -153,6 +157,10 @@ impl JetStream {
 }
 
 impl Sink for JetStream {
+    fn use_short_ids(&mut self) {
+        self.endpoint = None;
+    }
+
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

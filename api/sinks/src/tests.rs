@@ -17,7 +17,7 @@ use crate::template::Template;
 mod answers;
 mod folders;
 
-fn message(device: &str, properties: &[(&str, &str)], body: &str) -> RoutedMessage {
+pub(crate) fn message(device: &str, properties: &[(&str, &str)], body: &str) -> RoutedMessage {
     let event = Event {
         system: vec![
             (SystemProperty::ContentType, "application/json".into()),
@@ -52,11 +52,11 @@ fn message(device: &str, properties: &[(&str, &str)], body: &str) -> RoutedMessa
     }
 }
 
-fn hub() -> HubName {
+pub(crate) fn hub() -> HubName {
     HubName::parse("hub.example").unwrap()
 }
 
-fn endpoint(members: Value) -> Endpoint {
+pub(crate) fn endpoint(members: Value) -> Endpoint {
     serde_json::from_value(members).unwrap()
 }
 
@@ -135,7 +135,7 @@ fn a_device_cannot_pass_for_another_or_command_a_stream() {
         ("a:b", "x"),
         ("lane", "a\r\nb"),
     ];
-    let headers = nats::header_block(&hub(), "bus", &message("d", &forged, "{}"));
+    let headers = nats::header_block(&hub(), Some("bus"), &message("d", &forged, "{}"));
     let mut lines: Vec<_> = headers.trim_end().lines().collect();
     lines.sort();
     assert_eq!(
@@ -153,6 +153,16 @@ fn a_device_cannot_pass_for_another_or_command_a_stream() {
             "site: hall B\\",
         ]
     );
+}
+
+#[test]
+fn ids_keep_the_form_of_release_0_2_where_that_is_unique() {
+    let headers = nats::header_block(&hub(), None, &message("d", &[], "{}"));
+    assert!(headers.contains("\nNats-Msg-Id: hub.example/2-3000009\r\n"));
+    let [whole, one, other] = [[7, 8, 9], [7, 8, 10], [7, 9, 10]]
+        .map(|batch| webhook::batch_suffix(&batch.map(SequenceNumber)));
+    assert_eq!(whole, "+3");
+    assert!(one.starts_with("+3+") && other.starts_with("+3+") && one != other);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use ring::{digest, hmac};
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Endpoint, Failure, RoutedMessage};
-use roost_model::{HubName, MessageSource, Timestamp};
+use roost_model::{HubName, MessageSource, SequenceNumber, Timestamp};
 use serde::{Serialize, Serializer};
 use url::Url;
 
@@ -166,13 +166,18 @@ fn signing_key(endpoint: &Endpoint) -> Result<Option<hmac::Key>, InvalidSetting>
     Ok(Some(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))
 }
 
-/// Tells apart batches that begin alike and are equally long, as those of two endpoints can.
-fn fingerprint(messages: &[RoutedMessage]) -> String {
-    let mut all = digest::Context::new(&digest::SHA256);
-    for message in messages {
-        all.update(&message.sequence.get().to_be_bytes());
+/// What a batch's `webhook-id` has after the id of its first event: its length and, if it leaves events out, a digest.
+/// That tells apart batches that begin alike and are equally long, as those of two endpoints can.
+pub(crate) fn batch_suffix(sequences: &[SequenceNumber]) -> String {
+    if sequences.windows(2).all(|pair| pair[0].next() == pair[1]) {
+        return format!("+{}", sequences.len());
     }
-    URL_SAFE_NO_PAD.encode(&all.finish().as_ref()[..9])
+    let mut all = digest::Context::new(&digest::SHA256);
+    for sequence in sequences {
+        all.update(&sequence.get().to_be_bytes());
+    }
+    let digest = URL_SAFE_NO_PAD.encode(&all.finish().as_ref()[..9]);
+    format!("+{}+{digest}", sequences.len())
 }
 
 impl Webhook {
@@ -214,7 +219,7 @@ impl Webhook {
         );
         let content_type = if self.batches.is_some() {
             write_json(&mut body, &events);
-            id += &format!("+{}+{}", messages.len(), fingerprint(messages));
+            id += &batch_suffix(&Vec::from_iter(messages.iter().map(|one| one.sequence)));
             "application/cloudevents-batch+json; charset=utf-8"
         } else {
             write_json(&mut body, &events[0]);

@@ -47,6 +47,7 @@ pub(super) struct Lane {
     pub(super) failures: u32,
     /// None for the first hub.
     confinement: Option<Confinement>,
+    has_short_ids: bool,
     selector: Arc<Selector>,
     /// Conditions that were undefined before this place are counted. A page is read again after each failure.
     counted_to: SequenceNumber,
@@ -88,6 +89,7 @@ impl Lane {
                 is_enforced: routing.is_confined(endpoint),
                 ..Confinement::default()
             }),
+            has_short_ids: routing.has_short_ids(endpoint),
             control: leadership.state.lanes.control(id),
             leadership,
             id,
@@ -229,6 +231,9 @@ impl Lane {
             Some(sink) => sink,
             None => self.connect().await?,
         };
+        if self.has_short_ids {
+            sink.use_short_ids();
+        }
         let verdicts = within(self.timeout(), sink.send(messages, self.leadership.now())).await?;
         let is_broken = |verdict: &Verdict| matches!(verdict, Verdict::Failed(failure) if failure.kind != FailureKind::Throttled);
         self.sink = (!verdicts.iter().any(is_broken)).then_some(sink);

@@ -259,3 +259,24 @@ fn is_name(name: &str) -> bool {
     let is_allowed = |character: char| character.is_alphanumeric() || "-._=$".contains(character);
     name.chars().all(is_allowed) && !name.trim_matches('.').is_empty()
 }
+
+#[cfg(test)]
+mod tests {
+    use object_store::aws::AmazonS3ConfigKey;
+    use serde_json::json;
+
+    use super::*;
+    use crate::tests::endpoint;
+
+    #[test]
+    fn only_amazon_gets_the_checksum_that_object_lock_demands() {
+        let has_checksum = |service: Option<&str>| {
+            let members = json!({"serviceUrl": service, "username": "u", "password": "p"});
+            let Ok((_, Builder::S3(builder))) = s3(&endpoint(members), "b") else {
+                panic!("the settings are refused");
+            };
+            builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_some()
+        };
+        assert!(has_checksum(None) && !has_checksum(Some("https://minio:9000")));
+    }
+}

@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::condition::InvalidCondition;
 use super::endpoint::{Endpoint, EndpointKind};
 use super::lenient::null_as_default;
 use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteSource};
@@ -33,6 +34,34 @@ pub struct Routing {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidRouting(pub String);
+
+/// Why a route or an enrichment is refused.
+#[derive(Debug, thiserror::Error)]
+enum InvalidRule {
+    #[error("its source must be DeviceMessages")]
+    FallbackSource,
+    #[error("condition, {0}")]
+    Condition(InvalidCondition),
+    #[error("endpointNames needs exactly one name, not {0}")]
+    EndpointCount(usize),
+    #[error("endpointNames is empty")]
+    NoEndpoint,
+    #[error("{}", .0.message)]
+    TwinPath(InvalidCondition),
+    #[error("a value that begins with $twin must be one path and nothing else")]
+    NotOnlyAPath,
+    #[error("the endpoint events keeps messages as they were sent, without enrichments")]
+    EnrichedStream,
+    #[error(
+        "there is no endpoint eventgrid, which Azure adds for Event Grid; remove this route, or create an http \
+         endpoint of that name"
+    )]
+    EventGrid,
+    #[error("there is no endpoint {given}, did you mean {meant}?")]
+    MistypedEndpoint { given: String, meant: String },
+    #[error("there is no endpoint {0:.64}")]
+    UnknownEndpoint(String),
+}
 
 macro_rules! endpoint_lists {
     ($($list:ident: $kind:ident,)*) => {
@@ -123,67 +152,58 @@ impl Routing {
         }
         for route in self.all_routes() {
             self.check_route(route)
-                .map_err(InvalidRouting::about("route", &route.name))?;
+                .map_err(|error| InvalidRouting::of("route", &route.name, error))?;
         }
         for one in &self.enrichments {
             self.check_enrichment(one)
-                .map_err(InvalidRouting::about("enrichment", &one.key))?;
+                .map_err(|error| InvalidRouting::of("enrichment", &one.key, error))?;
         }
         Ok(())
     }
 
-    fn check_route(&self, route: &Route) -> Result<(), String> {
+    fn check_route(&self, route: &Route) -> Result<(), InvalidRule> {
         if route.name == FALLBACK_NAME && route.source != RouteSource::DeviceMessages {
-            return Err("its source is DeviceMessages".into());
+            return Err(InvalidRule::FallbackSource);
         }
-        route
-            .compile()
-            .map_err(|error| format!("condition, {error}"))?;
+        route.compile().map_err(InvalidRule::Condition)?;
         match &route.endpoint_names[..] {
             [name] if name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) => Ok(()),
             [name] => self.check_endpoint_exists(name),
-            names => Err(format!(
-                "endpointNames needs exactly one name, not {}",
-                names.len()
-            )),
+            names => Err(InvalidRule::EndpointCount(names.len())),
         }
     }
 
-    fn check_enrichment(&self, enrichment: &Enrichment) -> Result<(), String> {
+    fn check_enrichment(&self, enrichment: &Enrichment) -> Result<(), InvalidRule> {
         if let Some(path) = enrichment.twin_path()
-            && !path.map_err(|error| error.message)?.is_twin_path()
+            && !path.map_err(InvalidRule::TwinPath)?.is_twin_path()
         {
-            return Err("a value that begins with $twin is one path and nothing else".into());
+            return Err(InvalidRule::NotOnlyAPath);
         }
         if enrichment.endpoint_names.is_empty() {
-            return Err("endpointNames is empty".into());
+            return Err(InvalidRule::NoEndpoint);
         }
         enrichment.endpoint_names.iter().try_for_each(|name| {
             match name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) {
-                true => Err(
-                    "the endpoint events keeps messages as they were sent, without enrichments"
-                        .into(),
-                ),
+                true => Err(InvalidRule::EnrichedStream),
                 false => self.check_endpoint_exists(name),
             }
         })
     }
 
-    fn check_endpoint_exists(&self, name: &str) -> Result<(), String> {
+    fn check_endpoint_exists(&self, name: &str) -> Result<(), InvalidRule> {
         if self.endpoints.named(name).is_some() {
             return Ok(());
         }
         if name.eq_ignore_ascii_case("eventgrid") {
-            return Err(
-                "there is no endpoint eventgrid, which Azure adds for Event Grid; \
-                        remove this route, or create an http endpoint of that name"
-                    .into(),
-            );
+            return Err(InvalidRule::EventGrid);
         }
         let known = self.endpoints.iter().map(|(_, one)| one.name.as_str());
         Err(match nearest(name, known, Reach::Mistyped) {
-            Some(meant) => format!("there is no endpoint {name}, did you mean {meant}?"),
-            None => format!("there is no endpoint {name:.64}"),
+            Some(meant) => InvalidRule::MistypedEndpoint {
+                given: name.to_owned(),
+                meant: meant.to_owned(),
+            },
+            None => InvalidRule::UnknownEndpoint(name.to_owned()),
         })
     }
 }
@@ -191,7 +211,11 @@ impl Routing {
 impl InvalidRouting {
     /// Puts the name of the thing at fault before a reason.
     pub fn about(what: &str, name: &str) -> impl FnOnce(String) -> Self {
-        move |reason| Self(format!("{what} {name:.64}: {reason}"))
+        move |reason| Self::of(what, name, reason)
+    }
+
+    pub(super) fn of(what: &str, name: &str, reason: impl std::fmt::Display) -> Self {
+        Self(format!("{what} {name:.64}: {reason}"))
     }
 }
 
@@ -208,7 +232,7 @@ fn check_names<'n>(
             || !name.chars().all(is_allowed)
         {
             format!(
-                "{what} {name:.64}: a name has 1 to {MAX_ROUTING_NAME_CHARS} letters, digits and signs of -._"
+                "{what} {name:.64}: a name must be 1 to {MAX_ROUTING_NAME_CHARS} characters of A-Z, a-z, 0-9 and -._"
             )
         } else if !seen.insert(name.to_ascii_lowercase()) {
             format!("{what} {name}: the name is taken")

@@ -4,6 +4,7 @@ mod check;
 mod connection_parts;
 mod echo;
 mod files;
+mod invalid;
 mod kind;
 mod secrets;
 mod servers;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 pub use connection_parts::ConnectionParts;
 pub use files::{Encoding, FileSettings};
+pub(super) use invalid::InvalidEndpoint;
 pub use kind::EndpointKind;
 
 use super::lenient::{null_as_default, whole_number};
@@ -113,32 +115,26 @@ impl Endpoint {
     /// # Errors
     /// One of them is no URL. The text does not repeat it.
     pub fn urls(&self) -> Result<Vec<url::Url>, String> {
+        self.parse_urls().map_err(|error| format!("url is no URL: {error}"))
+    }
+
+    fn parse_urls(&self) -> Result<Vec<url::Url>, url::ParseError> {
         let given = self.url.as_deref().unwrap_or_default();
         let is_list = ["kafka", "nats", "tls:"]
             .iter()
             .any(|scheme| given.starts_with(scheme));
         let parts = given.split(|sign| is_list && sign == ',');
-        parts
-            .map(|part| {
-                part.trim()
-                    .parse()
-                    .map_err(|error| format!("url is no URL: {error}"))
-            })
-            .collect()
+        parts.map(|part| part.trim().parse()).collect()
     }
 
     /// The time in `startAt`.
-    pub(super) fn start_time(&self) -> Result<Option<Timestamp>, String> {
+    pub(super) fn start_time(&self) -> Result<Option<Timestamp>, InvalidEndpoint> {
         match self.start_at.as_deref() {
             None => Ok(None),
             Some(word) if word.eq_ignore_ascii_case("earliest") => Ok(Some(Timestamp(0))),
             Some(time) => Timestamp::parse_iso(&with_colon_in_offset(time))
                 .map(Some)
-                .map_err(|_| {
-                    format!(
-                        "startAt is earliest or a time such as 2026-05-01T10:00:00Z, not {time:.64}"
-                    )
-                }),
+                .map_err(|_| InvalidEndpoint::StartAt(time.to_owned())),
         }
     }
 }

@@ -54,9 +54,7 @@ pub(super) fn check(document: &Routing, stored: &Routing) -> Result<(), InvalidR
             .all_routes()
             .any(|old| old.condition == route.condition);
         if let Some(mistake) = (!is_stored).then(|| in_condition(route)).flatten() {
-            return Err(InvalidRouting::about("route", &route.name)(
-                mistake.to_string(),
-            ));
+            return Err(InvalidRouting::of("route", &route.name, mistake));
         }
     }
     for enrichment in &document.enrichments {
@@ -65,9 +63,7 @@ pub(super) fn check(document: &Routing, stored: &Routing) -> Result<(), InvalidR
             .iter()
             .any(|old| old.value == enrichment.value);
         if let Some(mistake) = (!is_stored).then(|| in_value(&enrichment.value)).flatten() {
-            return Err(InvalidRouting::about("enrichment", &enrichment.key)(
-                mistake.to_string(),
-            ));
+            return Err(InvalidRouting::of("enrichment", &enrichment.key, mistake));
         }
     }
     Ok(())

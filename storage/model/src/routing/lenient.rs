@@ -25,7 +25,7 @@ pub(super) fn whole_number<'de, D: Deserializer<'de>, T: TryFrom<u64>>(
     match whole.and_then(|number| T::try_from(number as u64).ok()) {
         Some(number) => Ok(Some(number)),
         None => Err(D::Error::custom(
-            "a size, a count or a number of seconds must be a whole number within its range",
+            "expected a whole number within its range",
         )),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 
 use super::document::{InvalidRouting, Routing};
-use super::endpoint::{Endpoint, EndpointKind};
+use super::endpoint::{Endpoint, EndpointKind, InvalidEndpoint};
 use super::intent;
 use super::lane::{LaneId, LaneStart};
 use super::route::{FALLBACK_NAME, RouteSource};
@@ -23,7 +23,8 @@ pub struct HubRouting {
     pub etag: ETag,
     /// By the endpoint's name in lower case. An entry outlives the endpoint's routes, so that `startAt` counts once.
     ///
-    /// It also has a [mark](confinement_mark) for each confined endpoint, which release 0.2 reads and ignores.
+    /// It also has a [mark](confinement_mark) for each confined endpoint, and [one](short_ids_mark) for the endpoint
+    /// with short ids. Release 0.2 reads and ignores them.
     lanes: BTreeMap<String, LaneStart>,
     last_lane: LaneId,
 }
@@ -43,11 +44,18 @@ impl HubRouting {
         intent::check(&document, &self.document)?;
         for (kind, endpoint) in document.endpoints.iter_mut() {
             self.complete(kind, endpoint)
-                .map_err(InvalidRouting::about("endpoint", &endpoint.name))?;
+                .map_err(|error| InvalidRouting::of("endpoint", &endpoint.name, error))?;
         }
         let (mut lanes, mut last_lane) = (self.confinement_marks(&document, now), self.last_lane);
         for (kind, endpoint) in document.endpoints.iter() {
             let key = endpoint.name.to_ascii_lowercase();
+            if kind == EndpointKind::Nats && self.has_short_ids(&key) {
+                let mark = LaneStart {
+                    id: LaneId(0),
+                    from: Timestamp(0),
+                };
+                lanes.insert(short_ids_mark(&key), mark);
+            }
             let is_same_start = |stored: &&Endpoint| {
                 endpoint.start_at.is_none() || stored.start_at == endpoint.start_at
             };
@@ -67,8 +75,8 @@ impl HubRouting {
                 None => continue,
             };
             if from > now {
-                let reason = format!("startAt is in the future; the cluster's time is {now}");
-                return Err(InvalidRouting::about("endpoint", &endpoint.name)(reason));
+                let error = InvalidEndpoint::FutureStart(now);
+                return Err(InvalidRouting::of("endpoint", &endpoint.name, error));
             }
             last_lane.0 += 1;
             lanes.insert(
@@ -127,6 +135,17 @@ impl HubRouting {
         self.lanes.contains_key(&confinement_mark(endpoint))
     }
 
+    /// Whether a NATS endpoint's message ids lack its name, as those of release 0.2 do, so that a stream recognizes
+    /// repeats across the upgrade. Only the first one that 0.2 stored has such ids: no other one inherits them.
+    pub fn has_short_ids(&self, endpoint: &str) -> bool {
+        if self.identity().is_some() {
+            return self.lanes.contains_key(&short_ids_mark(endpoint));
+        }
+        let mut all = self.document.endpoints.iter();
+        let first = all.find(|(kind, _)| *kind == EndpointKind::Nats);
+        first.is_some_and(|(_, first)| first.name.eq_ignore_ascii_case(endpoint))
+    }
+
     /// Tells this hub from all others, also after it is renamed or restored: the time of its first routing, as far as
     /// that is known. None for a routing that release 0.2 stored.
     pub fn identity(&self) -> Option<Timestamp> {
@@ -152,7 +171,7 @@ impl HubRouting {
     }
 
     /// Brings an endpoint into its stored form, with its secrets, and checks it.
-    fn complete(&self, kind: EndpointKind, endpoint: &mut Endpoint) -> Result<(), String> {
+    fn complete(&self, kind: EndpointKind, endpoint: &mut Endpoint) -> Result<(), InvalidEndpoint> {
         let stored = self.stored(kind, endpoint);
         let without_query = |endpoint: &Endpoint| {
             let url = endpoint.url.as_deref().unwrap_or_default();
@@ -175,4 +194,9 @@ impl HubRouting {
 /// No endpoint has such a name.
 fn confinement_mark(endpoint: &str) -> String {
     format!("!{}", endpoint.to_ascii_lowercase())
+}
+
+/// No endpoint has such a name either.
+fn short_ids_mark(endpoint: &str) -> String {
+    format!("#{}", endpoint.to_ascii_lowercase())
 }

@@ -45,6 +45,7 @@ async fn so_does_every_endpoint_without_tls_self_signed_or_behind_a_proxy() {
     let names = [
         "nginx",
         "plain-kafka",
+        "self-signed-kafka",
         "plain-nats",
         "nats-credentials",
         "plain-mosquitto",
@@ -55,7 +56,7 @@ async fn so_does_every_endpoint_without_tls_self_signed_or_behind_a_proxy() {
     ];
     let names = names
         .into_iter()
-        .chain(has_all_servers().then_some("small-rabbitmq"));
+        .chain(["small-rabbitmq", "locked-minio"].into_iter().filter(|_| has_all_servers()));
     let mut targets = Vec::new();
     for name in names {
         targets.push(target(&hub, name).await);

@@ -2,7 +2,7 @@
 
 use percent_encoding::percent_decode_str;
 
-use super::{Endpoint, EndpointKind, FileSettings};
+use super::{Endpoint, EndpointKind, FileSettings, InvalidEndpoint};
 use crate::routing::secret::Secret;
 use crate::text::tidy;
 
@@ -35,31 +35,25 @@ impl Endpoint {
         );
     }
 
-    pub(in crate::routing) fn validate(&self, kind: EndpointKind) -> Result<(), String> {
+    pub(in crate::routing) fn validate(&self, kind: EndpointKind) -> Result<(), InvalidEndpoint> {
         if let Some(given) = &self.authentication_type
             && !given.eq_ignore_ascii_case("keyBased")
         {
-            return Err(
-                "this hub has no managed identity: authenticationType must be keyBased".into(),
-            );
+            return Err(InvalidEndpoint::ManagedIdentity);
         }
         let is_foreign = |member: &&str| !kind.members().any(|own| own == *member);
         if let Some(member) = self.members().find(is_foreign) {
-            let own: Vec<_> = kind.members().collect();
-            return Err(format!(
-                "{member} is not for this kind of endpoint, which has {}",
-                own.join(", ")
-            ));
+            return Err(InvalidEndpoint::ForeignMember { member, kind });
         }
-        let mut required = kind.shape().required.split_whitespace();
+        let mut required = kind.shape().required.iter().copied();
         if let Some(member) = required.find(|member| !self.members().any(|own| own == *member)) {
-            return Err(format!("{member} is missing"));
+            return Err(InvalidEndpoint::Missing(member));
         }
         if self.password.is_some() && self.username.is_none() {
-            return Err("a password needs a username".into());
+            return Err(InvalidEndpoint::PasswordAlone);
         }
         if self.client_certificate.is_some() != self.client_key.is_some() {
-            return Err("clientCertificate and clientKey go together".into());
+            return Err(InvalidEndpoint::HalfAnIdentity);
         }
         if self.url.is_some() {
             self.check_urls(kind)?;
@@ -71,7 +65,7 @@ impl Endpoint {
     }
 
     /// Refuses `name:pass/word@host`, where the name would be taken for the host and the password be shown.
-    pub(in crate::routing) fn check_user_info(&self) -> Result<(), String> {
+    pub(in crate::routing) fn check_user_info(&self) -> Result<(), InvalidEndpoint> {
         let url = self.url.as_deref().unwrap_or_default();
         let rest = url.split_once("://").map_or("", |(_, rest)| rest);
         let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
@@ -80,27 +74,20 @@ impl Endpoint {
             !is_server && !authority.contains(['@', '[']) && rest.contains('@')
         });
         match is_torn {
-            true => Err("url has an @ after its host; in a password write / as %2F, ? as %3F and # as %23, \
-                         or give it as password, and in a path write @ as %40"
-                .into()),
+            true => Err(InvalidEndpoint::UnescapedPassword),
             false => Ok(()),
         }
     }
 
-    fn check_urls(&self, kind: EndpointKind) -> Result<(), String> {
-        let schemes: Vec<_> = kind.shape().schemes.split_whitespace().collect();
-        let urls = self.urls().unwrap_or_default();
+    fn check_urls(&self, kind: EndpointKind) -> Result<(), InvalidEndpoint> {
+        let schemes = kind.shape().schemes;
+        let urls = self.parse_urls().map_err(|cause| InvalidEndpoint::Url(schemes, cause))?;
         let fits = |url: &url::Url| {
             schemes.contains(&url.scheme()) && url.scheme() == urls[0].scheme() && url.has_host()
         };
-        if urls.is_empty() || !urls.iter().all(fits) {
-            let cause = self.urls().err().map(|cause| format!(" ({cause})"));
-            return Err(format!(
-                "url must begin with {}:// and a name{}",
-                schemes.join(":// or "),
-                cause.unwrap_or_default()
-            ));
+        match urls.iter().all(fits) {
+            true => Ok(()),
+            false => Err(InvalidEndpoint::Scheme(schemes)),
         }
-        Ok(())
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-use super::Endpoint;
+use super::{Endpoint, InvalidEndpoint};
 use crate::id::PartitionId;
 use crate::routing::lane::Seal;
 
 const DEFAULT_NAME_FORMAT: &str = "{iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}";
-const TOKENS: [&str; 7] = [
+pub(super) const TOKENS: [&str; 7] = [
     "{iothub}",
     "{partition}",
     "{YYYY}",
@@ -84,28 +84,21 @@ impl FileSettings {
         format!("{stem}-{:020}.{extension}", seal.first.get())
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    pub(super) fn validate(&self) -> Result<(), InvalidEndpoint> {
         let ranges = [
             ("batchFrequencyInSeconds", self.span.as_secs(), SECONDS),
             ("maxChunkSizeInBytes", self.max_bytes, CHUNK_BYTES),
         ];
         for (member, value, range) in ranges {
             if !range.contains(&value) {
-                return Err(format!(
-                    "{member} is {} to {}, not {value}",
-                    range.start(),
-                    range.end()
-                ));
+                return Err(InvalidEndpoint::OutOfRange { member, value, range });
             }
         }
         if let Some(token) = TOKENS
             .iter()
             .find(|token| !self.name_format.contains(**token))
         {
-            return Err(format!(
-                "fileNameFormat lacks {token}; it needs all of {}",
-                TOKENS.join(" ")
-            ));
+            return Err(InvalidEndpoint::MissingToken(token));
         }
         let rest = TOKENS.iter().fold(self.name_format.clone(), |rest, token| {
             rest.replace(token, "x")
@@ -114,8 +107,7 @@ impl FileSettings {
         if !rest.chars().all(is_allowed)
             || rest.split('/').any(|part| ["", ".", ".."].contains(&part))
         {
-            let rule = "fileNameFormat is a relative path of its tokens, letters, digits and signs of -._=";
-            return Err(rule.into());
+            return Err(InvalidEndpoint::FileName);
         }
         Ok(())
     }

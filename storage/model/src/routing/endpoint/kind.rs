@@ -20,16 +20,18 @@ pub enum EndpointKind {
     Objects,
 }
 
-/// Lists of names with blanks between.
+type Names = &'static [&'static str];
+
+/// The URL schemes and the members that a kind has.
 pub(super) struct Shape {
-    pub(super) schemes: &'static str,
-    pub(super) required: &'static str,
-    optional: &'static str,
+    pub(super) schemes: Names,
+    pub(super) required: Names,
+    optional: Names,
 }
 
-const OF_ALL: &str =
-    "caCertificate clientCertificate clientKey maxMessageSizeInBytes startAt isPaused";
-const OF_FILES: &str = "encoding fileNameFormat batchFrequencyInSeconds maxChunkSizeInBytes";
+const OF_ALL: Names =
+    &["caCertificate", "clientCertificate", "clientKey", "maxMessageSizeInBytes", "startAt", "isPaused"];
+const OF_FILES: Names = &["encoding", "fileNameFormat", "batchFrequencyInSeconds", "maxChunkSizeInBytes"];
 
 impl EndpointKind {
     pub fn writes_files(self) -> bool {
@@ -37,30 +39,30 @@ impl EndpointKind {
     }
 
     pub(super) fn shape(self) -> Shape {
-        let (schemes, required, optional) = match self {
+        let (schemes, required, optional): (Names, Names, Names) = match self {
             Self::EventHubs | Self::ServiceBusQueues | Self::ServiceBusTopics => {
-                ("", "connectionString", "authenticationType entityPath")
+                (&[], &["connectionString"], &["authenticationType", "entityPath"])
             }
-            Self::StorageContainers => ("", "connectionString containerName", "authenticationType"),
+            Self::StorageContainers => (&[], &["connectionString", "containerName"], &["authenticationType"]),
             Self::Http => (
-                "https http",
-                "url",
-                "username password token headers signingKey maxBatchSize",
+                &["https", "http"],
+                &["url"],
+                &["username", "password", "token", "headers", "signingKey", "maxBatchSize"],
             ),
-            Self::Kafka => ("kafkas kafka", "url topic", "username password mechanism"),
-            Self::Postgresql => ("postgresql postgres", "url username table", "password"),
-            Self::Mqtt => ("mqtts mqtt", "url topic", "username password encoding"),
-            Self::Amqp => ("amqps amqp", "url address", "username password"),
+            Self::Kafka => (&["kafkas", "kafka"], &["url", "topic"], &["username", "password", "mechanism"]),
+            Self::Postgresql => (&["postgresql", "postgres"], &["url", "username", "table"], &["password"]),
+            Self::Mqtt => (&["mqtts", "mqtt"], &["url", "topic"], &["username", "password", "encoding"]),
+            Self::Amqp => (&["amqps", "amqp"], &["url", "address"], &["username", "password"]),
             Self::Nats => (
-                "tls nats",
-                "url subject",
-                "username password token credentials",
+                &["tls", "nats"],
+                &["url", "subject"],
+                &["username", "password", "token", "credentials"],
             ),
-            Self::Influxdb => ("https http", "url", "measurement username password token"),
+            Self::Influxdb => (&["https", "http"], &["url"], &["measurement", "username", "password", "token"]),
             Self::Objects => (
-                "s3 gs folder",
-                "url",
-                "serviceUrl region username password credentials",
+                &["s3", "gs", "folder"],
+                &["url"],
+                &["serviceUrl", "region", "username", "password", "credentials"],
             ),
         };
         Shape {
@@ -73,8 +75,8 @@ impl EndpointKind {
     /// All members that an endpoint of this kind may have, besides its name.
     pub(super) fn members(self) -> impl Iterator<Item = &'static str> {
         let shape = self.shape();
-        let of_files = if self.writes_files() { OF_FILES } else { "" };
+        let of_files = if self.writes_files() { OF_FILES } else { &[] };
         let lists = [shape.required, shape.optional, of_files, OF_ALL];
-        lists.into_iter().flat_map(str::split_whitespace)
+        lists.into_iter().flatten().copied()
     }
 }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use serde::Serializer;
 
-use super::{ConnectionParts, Endpoint, echo};
+use super::{ConnectionParts, Endpoint, InvalidEndpoint, echo};
 use crate::routing::lane::shorten;
 use crate::routing::secret::{MASK, Secret};
 
@@ -81,15 +81,13 @@ impl Endpoint {
     }
 
     /// Replaces each mask by the secret that `stored` has in that place. No secret follows to another server.
-    pub(in crate::routing) fn unmask(&mut self, stored: Option<&Endpoint>) -> Result<(), String> {
+    pub(in crate::routing) fn unmask(&mut self, stored: Option<&Endpoint>) -> Result<(), InvalidEndpoint> {
         let has_moved = stored.is_some_and(|stored| !self.stays_with(stored));
         let none = Endpoint::default();
         let unmasked = self.unmask_from(stored.filter(|_| !has_moved).unwrap_or(&none));
         unmasked.map_err(|Masked(name)| match has_moved {
-            true => format!(
-                "{name:.64} is {MASK}, but the endpoint's server has changed: give the secret again"
-            ),
-            false => format!("{name:.64} is {MASK}, which means unchanged, but none is stored"),
+            true => InvalidEndpoint::MaskForOtherServer(name),
+            false => InvalidEndpoint::MaskWithoutSecret(name),
         })
     }
 

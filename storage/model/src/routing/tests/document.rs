@@ -159,11 +159,11 @@ fn a_fault_is_refused_with_its_cause() {
         ),
         (
             folder("startAt", json!("yesterday")),
-            "startAt is earliest or a time",
+            "invalid startAt yesterday: expected earliest, or a time",
         ),
         (
             folder("batchFrequencyInSeconds", json!(721)),
-            "is 1 to 720, not 721",
+            "must be 1 to 720, not 721",
         ),
         (
             folder("fileNameFormat", json!("{iothub}/{YYYY}")),

@@ -76,3 +76,26 @@ fn a_lane_keeps_the_latest_messages_that_were_set_aside_each_once() {
     assert_eq!(lane.set_aside[0].sequence, SequenceNumber(1));
     assert_eq!(lane.set_aside[0].reason.len(), MAX_FAILURE_REASON_CHARS);
 }
+
+#[test]
+fn only_the_first_nats_endpoint_of_release_0_2_keeps_its_short_ids() {
+    let document = |names: &[&str]| {
+        let nats = |name| json!({"name": name, "url": "nats://a", "subject": "s"});
+        json!({"endpoints": {"nats": Vec::from_iter(names.iter().map(nats))}})
+    };
+    let short = |routing: &HubRouting| ["a", "b"].map(|name| routing.has_short_ids(name));
+    assert_eq!(short(&first(document(&["a", "b"])).unwrap()), [false; 2]);
+
+    let mut stored = HubRouting::default();
+    stored.document = serde_json::from_value(document(&["A", "b"])).unwrap();
+    assert_eq!(short(&stored), [true, false]);
+    for (names, expected) in [
+        (&["b", "a"][..], [true, false]),
+        (&["a"], [true, false]),
+        (&["b"], [false; 2]),
+        (&["a", "b"], [false; 2]),
+    ] {
+        stored = revise(&stored, document(names)).unwrap();
+        assert_eq!(short(&stored), expected, "{names:?}");
+    }
+}

@@ -1,0 +1,156 @@
+//! TLS for Kafka's client where a broker shows its own CA certificate, which that client cannot be made to trust.
+//!
+//! ```text
+//!  client ── SOCKS 5 (RFC 1928, 1929) on the loopback ──► relay ── TLS, verified as for other kinds ──► broker
+//! ```
+//!
+//! The client takes no verifier and no stream, only a proxy. A random password keeps other local programs out.
+
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use krafka::ProxyConfig;
+use ring::digest::{SHA256, digest};
+use ring::rand::{SystemRandom, generate};
+use roost_model::routing::{Failure, FailureKind};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::dial::{Dialer, Server};
+use crate::failure::transient;
+use crate::tls::{self, Tls};
+
+/// For the handshakes with the client and with the broker together.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The client has one connection to each broker.
+const MAX_CONNECTIONS: usize = 256;
+const SOCKS: u8 = 5;
+const BY_PASSWORD: u8 = 2;
+const CONNECT: u8 = 1;
+
+/// Dropping it closes the listener and all connections.
+pub(super) struct Relay {
+    pub(super) proxy: ProxyConfig,
+    failure: watch::Receiver<Option<Failure>>,
+    _listener: JoinSet<()>,
+}
+
+struct Shared {
+    password: String,
+    dialer: Dialer,
+    tls: Tls,
+    failure: watch::Sender<Option<Failure>>,
+}
+
+impl Relay {
+    pub(super) async fn start(dialer: Dialer, tls: Tls) -> Result<Self, Failure> {
+        let random = generate::<[u8; 24]>(&SystemRandom::new())
+            .map_err(|_| Failure::new(FailureKind::InternalError, "no random numbers"))?;
+        let password = URL_SAFE_NO_PAD.encode(random.expose());
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
+        let listener = listener.map_err(transient)?;
+        let address = listener.local_addr().map_err(transient)?;
+        let proxy = ProxyConfig::with_credentials(address.to_string(), "roost", &password);
+        let shared = Arc::new(Shared {
+            password,
+            dialer,
+            tls,
+            failure: watch::Sender::new(None),
+        });
+        let failure = shared.failure.subscribe();
+        // After an error the client fails, and the lane connects anew.
+        let serve = async move {
+            let mut connections = JoinSet::new();
+            while let Ok((client, _)) = listener.accept().await {
+                while connections.try_join_next().is_some() {}
+                if connections.len() < MAX_CONNECTIONS {
+                    connections.spawn(Arc::clone(&shared).forward(client));
+                }
+            }
+        };
+        Ok(Self {
+            proxy,
+            failure,
+            _listener: JoinSet::from_iter([serve]),
+        })
+    }
+
+    /// Why a broker could last not be reached; the client only learns that it could not.
+    pub(super) fn last_failure(&self) -> Option<Failure> {
+        self.failure.borrow().clone()
+    }
+}
+
+impl Shared {
+    async fn forward(self: Arc<Self>, mut client: TcpStream) -> io::Result<()> {
+        client.set_nodelay(true)?;
+        let handshakes = async {
+            let server = self.read_request(&mut client).await?;
+            let opened = tls::open(&self.dialer, &server, Some(&self.tls)).await;
+            opened.map_err(|failure| {
+                self.failure.send_replace(Some(failure));
+                io::Error::from(ErrorKind::ConnectionRefused)
+            })
+        };
+        let mut broker = timeout(HANDSHAKE_TIMEOUT, Box::pin(handshakes)).await??;
+        // Success, and an address that nobody reads.
+        client.write_all(&[SOCKS, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await?;
+        copy_bidirectional(&mut client, &mut broker).await.map(drop)
+    }
+
+    /// Signs the client in, and gives the broker that it asks for.
+    async fn read_request(&self, client: &mut TcpStream) -> io::Result<Server> {
+        require(client.read_u8().await? == SOCKS)?;
+        require(read_counted(client).await?.contains(&BY_PASSWORD))?;
+        client.write_all(&[SOCKS, BY_PASSWORD]).await?;
+        let (version, _name) = (client.read_u8().await?, read_counted(client).await?);
+        // Digests are compared, so that the time tells nothing of the password.
+        let given = digest(&SHA256, &read_counted(client).await?);
+        require(given.as_ref() == digest(&SHA256, self.password.as_bytes()).as_ref())?;
+        client.write_all(&[version, 0]).await?;
+        let host = match client.read_u32().await?.to_be_bytes() {
+            [SOCKS, CONNECT, _, 1] => Ipv4Addr::from(client.read_u32().await?).to_string(),
+            [SOCKS, CONNECT, _, 3] => String::from_utf8_lossy(&read_counted(client).await?).into_owned(),
+            [SOCKS, CONNECT, _, 4] => Ipv6Addr::from(client.read_u128().await?).to_string(),
+            _ => return Err(ErrorKind::InvalidData.into()),
+        };
+        let port = client.read_u16().await?;
+        Ok(Server { host, port })
+    }
+}
+
+/// Bytes after their count.
+async fn read_counted(client: &mut TcpStream) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; client.read_u8().await?.into()];
+    client.read_exact(&mut bytes).await?;
+    Ok(bytes)
+}
+
+fn require(is_valid: bool) -> io::Result<()> {
+    is_valid.then_some(()).ok_or(ErrorKind::InvalidData.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::RoutingConfig;
+
+    #[tokio::test]
+    async fn a_wrong_password_ends_the_connection() {
+        let dialer = Dialer::new(&RoutingConfig::default(), None).await;
+        let tls = Tls::parse(&Default::default()).unwrap();
+        let relay = Relay::start(dialer, tls).await.unwrap();
+        let mut client = TcpStream::connect(relay.proxy.address()).await.unwrap();
+        client.write_all(b"\x05\x01\x02\x01\x05roost\x05wrong").await.unwrap();
+        let mut answer = Vec::new();
+        client.read_to_end(&mut answer).await.unwrap();
+        assert_eq!(answer, [SOCKS, BY_PASSWORD]);
+    }
+}

@@ -1,0 +1,53 @@
+//! Why an endpoint is refused, whatever its protocol.
+
+use std::ops::RangeInclusive;
+
+use super::EndpointKind;
+use super::files::TOKENS;
+use crate::routing::secret::MASK;
+use crate::time::Timestamp;
+
+/// It never holds a secret.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::routing) enum InvalidEndpoint {
+    #[error("this hub has no managed identity: authenticationType must be keyBased")]
+    ManagedIdentity,
+    #[error("{member} is not for this kind of endpoint, which has {}", Vec::from_iter(kind.members()).join(", "))]
+    ForeignMember {
+        member: &'static str,
+        kind: EndpointKind,
+    },
+    #[error("{0} is missing")]
+    Missing(&'static str),
+    #[error("a password needs a username")]
+    PasswordAlone,
+    #[error("clientCertificate and clientKey must be given together")]
+    HalfAnIdentity,
+    #[error(
+        "url has an @ after its host; in a password write / as %2F, ? as %3F and # as %23, or give it as password, \
+         and in a path write @ as %40"
+    )]
+    UnescapedPassword,
+    #[error("url must begin with {}:// and a name", .0.join(":// or "))]
+    Scheme(&'static [&'static str]),
+    #[error("url must begin with {}:// and a name (invalid url: {})", .0.join(":// or "), .1)]
+    Url(&'static [&'static str], url::ParseError),
+    #[error("invalid startAt {0:.64}: expected earliest, or a time such as 2026-05-01T10:00:00Z")]
+    StartAt(String),
+    #[error("startAt is in the future; the cluster's time is {0}")]
+    FutureStart(Timestamp),
+    #[error("{member} must be {} to {}, not {value}", range.start(), range.end())]
+    OutOfRange {
+        member: &'static str,
+        value: u64,
+        range: RangeInclusive<u64>,
+    },
+    #[error("fileNameFormat lacks {}; it needs all of {}", .0, TOKENS.join(" "))]
+    MissingToken(&'static str),
+    #[error("fileNameFormat must be a relative path of its tokens and of A-Z, a-z, 0-9 and -._=")]
+    FileName,
+    #[error("{0:.64} is {MASK}, but the endpoint's server has changed: give the secret again")]
+    MaskForOtherServer(String),
+    #[error("{0:.64} is {MASK}, which means unchanged, but none is stored")]
+    MaskWithoutSecret(String),
+}
