@@ -16,6 +16,7 @@ mod audit;
 mod clock;
 mod disk;
 mod drill;
+mod endpoint;
 mod history;
 mod hubs;
 mod invariant;

@@ -1,5 +1,7 @@
 //! Reads everything that a hub of a healed cluster keeps.
 
+mod routed;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +18,7 @@ use super::history::Operation;
 use super::node::SimNode;
 use super::timekeeping::Doubts;
 use super::workload::{DEVICES, GUESTS, number};
+pub(super) use routed::Routed;
 
 const PAGE: usize = 500;
 /// Longer than any machine stands still.
@@ -36,6 +39,8 @@ pub(super) struct Audit {
     pub(super) retention: Duration,
     /// The hub was deleted: `events` has those that were seen before, and anything may be missing.
     pub(super) is_deleted: bool,
+    /// None for a hub without a route.
+    pub(super) routed: Option<Routed>,
 }
 
 /// Where an event stands.

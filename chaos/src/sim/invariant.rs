@@ -15,6 +15,7 @@ mod registers;
 mod replicas;
 mod retention;
 mod revocation;
+mod routes;
 mod sessions;
 #[cfg(test)]
 mod testing;
@@ -57,6 +58,7 @@ const CHECKS: &[(&str, Check)] = &[
         fence::check,
     ),
     ("events stay until they are old", retention::check),
+    ("routed events arrive or are dead-lettered", routes::check),
     ("events are dated when they come", dates::check),
     ("credentials count until they run out", credentials::check),
     (

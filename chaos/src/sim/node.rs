@@ -68,7 +68,7 @@ pub(super) struct NodePlan {
     pub unit: NewUnit,
     pub hub: HubName,
     pub timings: Timings,
-    /// Opens the endpoints of routes, in worlds that have some.
+    /// Opens the endpoints of routes.
     pub connector: Option<Arc<dyn Connector>>,
 }
 
@@ -112,12 +112,6 @@ impl fmt::Display for Standstill {
 // === impl SimNode ===
 
 impl SimNode {
-    /// Has the node deliver routes from its next start on.
-    #[cfg(test)]
-    pub(super) fn connect_to(&mut self, endpoint: Arc<dyn Connector>) {
-        self.plan.connector = Some(endpoint);
-    }
-
     pub(super) fn new(
         plan: NodePlan,
         folder: PathBuf,

@@ -35,6 +35,8 @@ pub(super) struct Conditions {
     pub(super) moves: bool,
     /// Whether probes for that address find nobody.
     pub(super) deaf_probes: bool,
+    /// Whether the first hub routes its telemetry to the world's endpoint.
+    pub(super) routes: bool,
 }
 
 /// The founders of a cluster, as the configuration of each names them.
@@ -105,6 +107,9 @@ impl fmt::Display for Conditions {
         if self.moves {
             f.write_str("; the hub and its address move")?;
         }
+        if self.routes {
+            f.write_str("; telemetry is routed")?;
+        }
         if self.initial_level < Level::NEWEST {
             write!(f, "; nodes are upgraded from level {}", self.initial_level)?;
         }
@@ -122,6 +127,7 @@ impl Conditions {
             initial_level: Level::NEWEST,
             moves: false,
             deaf_probes: false,
+            routes: false,
         }
     }
 
@@ -140,6 +146,7 @@ impl Conditions {
             clocks_together: kind < 10,
             moves: random.chance(30),
             deaf_probes: random.chance(50),
+            routes: random.chance(30),
             initial_level: match kind {
                 10..20 => Level::FIRST,
                 20..35 => Level(Level::NEWEST.0 - 1),

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use roost_cluster::FIRST_UNIT;
 use roost_cluster::blocking::InPlace;
 
-use super::audit::{self, Audit};
+use super::audit::{self, Audit, Routed};
 use super::drill;
 use super::hubs::{Schedule, SimHub, SimHubs};
 use super::invariant;
@@ -187,6 +188,9 @@ pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Resul
     for hub in hubs.all() {
         let mut breaches = Vec::new();
         let mut audit = audit_hub(world, hub)?;
+        if world.conditions.routes && hub.id == FIRST_UNIT {
+            audit.routed = Some(Routed::read(world)?);
+        }
         if !hub.is_deleted() {
             let are_level =
                 |world: &mut World| invariant::replicas_are_level(world, hub.id, hub.partitions);

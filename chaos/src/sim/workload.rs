@@ -12,6 +12,7 @@ mod messages;
 mod methods;
 mod probe;
 mod registers;
+mod routes;
 mod telemetry;
 
 use std::collections::BTreeMap;
@@ -180,6 +181,9 @@ impl Workload {
         if self.set_up(world) {
             for (node, services) in new_processes(world, self.shared.hub, &mut self.followed) {
                 self.start_clients(node, &services);
+                if world.conditions.routes && self.shared.hub == FIRST_UNIT {
+                    node.spawn(routes::run(self.client(&services), world.endpoint.clone()));
+                }
             }
         }
     }

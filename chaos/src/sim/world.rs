@@ -14,6 +14,7 @@ use roost_model::{Level, NodeId};
 use self::roster::Order;
 use super::clock::{NodeClock, WorldTime};
 use super::disk::Loss;
+use super::endpoint::SimEndpoint;
 use super::history::History;
 use super::lan::SimLan;
 use super::network::SimNetwork;
@@ -48,6 +49,7 @@ pub(super) struct World {
     pub(super) time: WorldTime,
     pub(super) network: SimNetwork,
     pub(super) lan: SimLan,
+    pub(super) endpoint: SimEndpoint,
     /// Whether operators still move the hub and its address.
     is_moving: Arc<AtomicBool>,
     pub(super) nodes: BTreeMap<NodeId, SimNode>,
@@ -94,6 +96,7 @@ impl World {
             time,
             network,
             lan: SimLan::new(conditions.deaf_probes),
+            endpoint: SimEndpoint::default(),
             is_moving: Arc::new(AtomicBool::new(true)),
             nodes: BTreeMap::new(),
             history,
@@ -118,6 +121,7 @@ impl World {
         let folder = self.folder.join(format!("node-{id}"));
         let mut plan = plan::draw(self.seed, id, &self.founders)?;
         plan.unit.settings.configuration.retention.age = self.conditions.retention;
+        plan.connector = Some(Arc::new(self.endpoint.clone()));
         plan.config.newest_level = self.upgrade.first();
         let clock = Random::new(self.seed, &format!("clock {id}"));
         let clock = NodeClock::new(self.time.clone(), clock);

@@ -1,17 +1,14 @@
 //! A route to an endpoint that misbehaves, while leaders die.
 
-mod endpoint;
-
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use roost_model::routing::Health;
-use roost_model::{Event, Precondition, SequenceNumber};
-use serde_json::json;
+use roost_model::{Event, SequenceNumber};
 
 use super::*;
+use crate::sim::endpoint::{Behaviour, ENDPOINT, is_invalid, save_routing};
 use crate::sim::random::Random;
-use endpoint::{Behaviour, SimEndpoint, is_invalid};
 
 /// Longer than a lane's timeout and its longest backoff together.
 const RECOVERY: Duration = Duration::from_secs(120);
@@ -19,7 +16,6 @@ const RECOVERY: Duration = Duration::from_secs(120);
 /// One device, at a node that does not lead its partition, and one route for all of its messages.
 struct Story {
     world: World,
-    endpoint: SimEndpoint,
     leader: NodeId,
     edge: NodeId,
     session: Arc<Session>,
@@ -27,19 +23,7 @@ struct Story {
 
 impl Story {
     fn begin(seed: u64, name: &str) -> Self {
-        let mut world = unstarted((1..=NODES).collect(), Conditions::usual(), seed, name);
-        let endpoint = SimEndpoint::default();
-        for node in world.nodes.values_mut() {
-            node.connect_to(Arc::new(endpoint.clone()));
-        }
-        let mut world = started(world);
-        let mut workload = Workload::new(seed, FIRST_UNIT, world.history().clone(), false);
-        assert!(
-            world
-                .run_until(LIMIT, |world| workload.set_up(world))
-                .unwrap()
-        );
-        pass(&mut world, 10_000);
+        let (mut world, workload) = inhabited(seed, name);
         let (leader, edge) = leader_and_edge(&world);
         let session = workload.attach(&world.nodes[&edge], 0);
         assert!(
@@ -50,14 +34,12 @@ impl Story {
         let session = Arc::new(session.lock().take().unwrap());
         let mut story = Self {
             world,
-            endpoint,
             leader,
             edge,
             session,
         };
-        let routing = json!({"endpoints": {"http": [{"name": "e", "url": "http://e"}]}, "routes": [{"name": "r", "endpointNames": ["e"]}]});
-        let (hub, routing) = (story.hub(), serde_json::from_value(routing).unwrap());
-        story.run(async move { hub.set_routing(routing, Precondition::None).await.unwrap() });
+        let hub = story.hub();
+        story.run(async move { save_routing(&hub).await.unwrap() });
         story
     }
 
@@ -98,7 +80,7 @@ impl Story {
         self.run(async move {
             let health = hub.routing_health().await.unwrap().remove(0);
             let dead = hub
-                .routed_dead_letters("e", (PartitionId(0), SequenceNumber::FIRST))
+                .routed_dead_letters(ENDPOINT, (PartitionId(0), SequenceNumber::FIRST))
                 .await
                 .unwrap();
             let backlog = health.lanes.iter().map(|lane| lane.backlog).sum();
@@ -112,17 +94,18 @@ impl Story {
 
     /// Mends the endpoint, waits for the backlog, and gives what the endpoint has taken.
     fn recover(&mut self, sent: u64) -> Vec<u64> {
-        *self.endpoint.behaviour.lock() = Behaviour::Works;
-        let taken = Arc::clone(&self.endpoint.taken);
+        self.world.endpoint.behave(Behaviour::Works);
+        let received = Arc::clone(&self.world.endpoint.received);
+        let taken = || Vec::from_iter(received.lock().taken.iter().map(|(_, number)| *number));
         assert!(
             self.world
-                .run_until(RECOVERY, |_| taken.lock().contains(&(sent - 1)))
+                .run_until(RECOVERY, |_| taken().contains(&(sent - 1)))
                 .unwrap()
         );
         pass(&mut self.world, 2_000);
         let invalid = (0..sent).filter(|number| is_invalid(*number)).count();
         assert_eq!(self.state(), (Health::Degraded, 0, invalid));
-        taken.lock().clone()
+        taken()
     }
 }
 
@@ -136,7 +119,7 @@ fn messages_wait_for_an_endpoint_that_refuses_all_and_then_arrive_once_and_in_or
     let mut story = Story::begin(1, "refusing");
     story.send(0..4);
     pass(&mut story.world, 1_000);
-    *story.endpoint.behaviour.lock() = Behaviour::RefusesAll;
+    story.world.endpoint.behave(Behaviour::RefusesAll);
     story.send(4..250);
     pass(&mut story.world, 20_000);
     assert_eq!(story.state(), (Health::Unhealthy, 246, 0));
@@ -156,7 +139,7 @@ fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_l
                 Behaviour::Throttles,
                 Behaviour::Throttles,
             ];
-            *story.endpoint.behaviour.lock() = *random.pick(&all);
+            story.world.endpoint.behave(*random.pick(&all));
             story.send(round * 20..round * 20 + 20);
             pass(&mut story.world, random.between(100, 3_000));
             if round == 3 + seed {

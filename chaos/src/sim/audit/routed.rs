@@ -1,0 +1,84 @@
+//! Waits until a hub's route has caught up, and reads what became of its messages.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
+use roost_actors::HubClient;
+use roost_model::limits::MAX_SET_ASIDE;
+use roost_model::{Level, PartitionId, SequenceNumber};
+
+use super::Place;
+use crate::sim::endpoint::{Behaviour, ENDPOINT, Received, save_routing};
+use crate::sim::world::World;
+
+/// Longer than a route worker's timeout and its longest backoff together.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The end of a route that has no backlog.
+#[derive(Debug, Clone, Default)]
+pub(in crate::sim) struct Routed {
+    pub(in crate::sim) received: Received,
+    pub(in crate::sim) dead_letters: BTreeSet<Place>,
+    /// Whether dead letters may be missing from the list: release 0.2 keeps only the latest ones.
+    pub(in crate::sim) is_list_cut: bool,
+}
+
+impl Routed {
+    /// Has the endpoint take everything, because refused messages at the end of a stream wait for a later one.
+    ///
+    /// # Errors
+    /// The backlog stays, or as [`World::step`].
+    pub(in crate::sim) fn read(world: &mut World) -> anyhow::Result<Self> {
+        world.endpoint.behave(Behaviour::TakesAll);
+        let mut nodes = world.nodes.values();
+        let node = nodes.find(|node| world.stays(node.id()) && !node.is_ending());
+        let node = node.context("there is no node")?;
+        let hub = node.services().context("a node does not serve")?.system.hub();
+        let last = Arc::new(Mutex::new(Err(anyhow::anyhow!("no answer"))));
+        let filled = Arc::clone(&last);
+        node.spawn(async move {
+            while filled.lock().is_err() {
+                let read = read_caught_up(&hub).await;
+                *filled.lock() = read;
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        });
+        world.run_until(CATCH_UP_TIMEOUT, |_| last.lock().is_ok())?;
+        let read = std::mem::replace(&mut *last.lock(), Ok(Self::default()));
+        let mut routed = read.context("the route does not catch up")?;
+        routed.received = world.endpoint.received.lock().clone();
+        routed.is_list_cut &= world.conditions.initial_level < Level::DOCUMENTS;
+        world.history().note(format_args!(
+            "routed: {} taken, {} refused, {} dead letters",
+            routed.received.taken.len(),
+            routed.received.refused.len(),
+            routed.dead_letters.len()
+        ));
+        Ok(routed)
+    }
+}
+
+async fn read_caught_up(hub: &HubClient) -> anyhow::Result<Routed> {
+    if hub.routing().routed_endpoints().next().is_none() {
+        save_routing(hub).await?;
+    }
+    let health = hub.routing_health().await?.pop();
+    let lanes = health.context("there is no endpoint")?.lanes;
+    ensure!(lanes.iter().all(|lane| lane.backlog == 0), "{lanes:?}");
+    let mut routed = Routed {
+        is_list_cut: lanes.iter().any(|lane| lane.record.set_aside.len() == MAX_SET_ASIDE),
+        ..Routed::default()
+    };
+    let mut from = (PartitionId(0), SequenceNumber::FIRST);
+    while let Some((partition, page)) = hub.routed_dead_letters(ENDPOINT, from).await? {
+        for letter in page {
+            routed.dead_letters.insert((partition, letter.sequence));
+            from = (partition, letter.sequence.next());
+        }
+    }
+    Ok(routed)
+}

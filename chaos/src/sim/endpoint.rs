@@ -1,0 +1,132 @@
+//! The endpoint of a world's route. It fails, throttles and refuses as it is told to, and records what it has answered.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use roost_actors::sink::{Connector, Destination, Sink, Verdict};
+use roost_actors::HubClient;
+use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage};
+use roost_model::{Precondition, Timestamp};
+use serde_json::json;
+
+use super::audit::Place;
+
+/// Its name in the routing.
+pub(super) const ENDPOINT: &str = "e";
+const ROUND_TRIP: Duration = Duration::from_millis(5);
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Behaviour {
+    /// It takes all but [invalid](is_invalid) messages.
+    #[default]
+    Works,
+    /// It takes invalid ones, too.
+    TakesAll,
+    Down,
+    Silent,
+    /// It works, but each connection breaks before its answer.
+    LosesAnswers,
+    /// It takes the first two messages of each batch.
+    Throttles,
+    RefusesAll,
+}
+
+/// Clones are the same endpoint.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SimEndpoint {
+    behaviour: Arc<Mutex<Behaviour>>,
+    pub(super) received: Arc<Mutex<Received>>,
+}
+
+/// The messages that have reached the endpoint, by the numbers in their bodies.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Received {
+    /// With the id of each, in the order of their arrival; repeats included.
+    pub(super) taken: Vec<(Place, u64)>,
+    /// Refused at least once.
+    pub(super) refused: BTreeSet<u64>,
+}
+
+/// Whether the endpoint refuses a message while it works.
+pub(super) fn is_invalid(number: u64) -> bool {
+    number % 37 == 5
+}
+
+/// Routes all of a hub's telemetry to the endpoint. A second call restarts the route workers, which keep their cursors.
+pub(super) async fn save_routing(hub: &HubClient) -> anyhow::Result<()> {
+    let routing = serde_json::from_value(json!({
+        "endpoints": {"http": [{"name": ENDPOINT, "url": "http://e", "startAt": "earliest"}]},
+        "routes": [{"name": "r", "endpointNames": [ENDPOINT]}],
+    }))?;
+    hub.set_routing(routing, Precondition::None).await?;
+    Ok(())
+}
+
+impl SimEndpoint {
+    pub(super) fn behave(&self, behaviour: Behaviour) {
+        *self.behaviour.lock() = behaviour;
+    }
+
+    /// `index` is the message's place in its batch.
+    fn judge(&self, behaviour: Behaviour, index: usize, message: &RoutedMessage) -> Verdict {
+        let Some(number) = message.text().and_then(|text| text.parse().ok()) else {
+            return Verdict::Unfit("the body is no number".into());
+        };
+        let is_refused = match behaviour {
+            Behaviour::Down => return Verdict::Failed(broken()),
+            Behaviour::Throttles if index >= 2 => {
+                return Verdict::Failed(Failure::new(FailureKind::Throttled, "busy"));
+            }
+            Behaviour::RefusesAll => true,
+            Behaviour::TakesAll => false,
+            _ => is_invalid(number),
+        };
+        let mut received = self.received.lock();
+        if is_refused {
+            received.refused.insert(number);
+            return Verdict::Refused("invalid".into());
+        }
+        received.taken.push(((message.partition, message.sequence), number));
+        Verdict::Accepted
+    }
+}
+
+fn broken() -> Failure {
+    Failure::new(FailureKind::Transient, "the connection is broken")
+}
+
+impl Connector for SimEndpoint {
+    fn check(&self, _: EndpointKind, _: &Endpoint) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn connect<'a>(&'a self, _: &'a Destination) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
+        Box::pin(async { Ok(Box::new(self.clone()) as Box<dyn Sink>) })
+    }
+}
+
+impl Sink for SimEndpoint {
+    fn send<'a>(
+        &'a mut self,
+        messages: &'a [RoutedMessage],
+        _: Timestamp,
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+        Box::pin(async move {
+            tokio::time::sleep(ROUND_TRIP).await;
+            let behaviour = *self.behaviour.lock();
+            if behaviour == Behaviour::Silent {
+                std::future::pending::<()>().await;
+            }
+            let messages = messages.iter().enumerate();
+            let verdicts = messages.map(|(index, message)| self.judge(behaviour, index, message));
+            let verdicts = verdicts.collect();
+            match behaviour {
+                Behaviour::LosesAnswers => Err(broken()),
+                _ => Ok(verdicts),
+            }
+        })
+    }
+}

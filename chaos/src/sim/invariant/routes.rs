@@ -1,0 +1,70 @@
+//! Each stored event reaches the route's endpoint under its own id, or is a dead letter that the endpoint has refused.
+//! Events that it never refused first arrive in the order of their partition. Retention excuses what it has taken.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::sim::audit::Audit;
+use crate::sim::history::Operation;
+
+pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
+    let Some(routed) = &audit.routed else {
+        return Vec::new();
+    };
+    let (mut breaches, refused) = (Vec::new(), &routed.received.refused);
+    let (mut arrived, mut newest) = (BTreeSet::new(), BTreeMap::new());
+    for (place @ (partition, sequence), number) in &routed.received.taken {
+        let stored = audit.events.get(place);
+        if stored.is_some_and(|event| event.number != *number) {
+            breaches.push(format!(
+                "event {number} has arrived as {partition}-{sequence}, which is another's id"
+            ));
+        }
+        let is_kept = stored.is_some_and(|event| event.gone_at.is_none());
+        if arrived.insert(place) && is_kept && !refused.contains(number) {
+            let before = newest.insert(partition, sequence);
+            if before > Some(sequence) {
+                breaches.push(format!("event {number} has arrived after a later one"));
+            }
+        }
+    }
+    for event in audit.events.values() {
+        let (number, is_refused) = (event.number, refused.contains(&event.number));
+        let is_dead = routed.dead_letters.contains(&event.place);
+        if is_dead && !is_refused {
+            breaches.push(format!("event {number} is a dead letter, and was never refused"));
+        }
+        let is_excused = event.gone_at.is_some() || (is_refused && routed.is_list_cut);
+        if !is_dead && !is_excused && !arrived.contains(&event.place) {
+            breaches.push(format!("event {number} has not arrived, and is no dead letter"));
+        }
+    }
+    breaches
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::{PartitionId, SequenceNumber};
+
+    use super::*;
+    use crate::sim::audit::Routed;
+    use crate::sim::invariant::testing::Story;
+
+    #[test]
+    fn a_lost_an_overtaken_and_a_wrongly_dead_lettered_event_are_found() {
+        let place = |number: &u64| (PartitionId(0), SequenceNumber(*number));
+        let breaches = |taken: &[u64], refused: &[u64], dead: &[u64]| {
+            let (mut audit, mut routed) = (Story::new().stored(3), Routed::default());
+            routed.received.taken = taken.iter().map(|one| (place(one), *one)).collect();
+            routed.received.refused.extend(refused);
+            routed.dead_letters = dead.iter().map(place).collect();
+            audit.routed = Some(routed);
+            check(&[], &audit).len()
+        };
+        assert_eq!(breaches(&[1, 2, 1, 2, 3], &[], &[]), 0);
+        assert_eq!(breaches(&[1, 3], &[2], &[2]), 0);
+        assert_eq!(breaches(&[1, 3, 2], &[2], &[]), 0);
+        assert_eq!(breaches(&[1, 3], &[2], &[]), 1);
+        assert_eq!(breaches(&[1, 3], &[], &[2]), 1);
+        assert_eq!(breaches(&[1, 3, 2], &[], &[]), 1);
+    }
+}

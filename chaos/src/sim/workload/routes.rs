@@ -1,0 +1,36 @@
+//! An owner who saves the hub's routing now and then, and an endpoint whose behaviour changes.
+
+use super::Client;
+use crate::sim::endpoint::{Behaviour, SimEndpoint, save_routing};
+
+/// The longest time between two changes by one client, in milliseconds.
+const LONGEST_INTERVAL: u64 = 4_000;
+/// Percent of the changes that come with a save of a routing that is there.
+const SAVE_AGAIN: u64 = 10;
+
+pub(super) async fn run(mut client: Client, endpoint: SimEndpoint) {
+    let hub = client.services.system.hub();
+    while !client.is_stopping() {
+        if hub.routing().routed_endpoints().next().is_none() || client.random.chance(SAVE_AGAIN) {
+            // It is refused until an upgrade is finished, and the audit saves it if nobody could.
+            tokio::select! {
+                biased;
+                () = client.stopped() => break,
+                _ = save_routing(&hub) => {}
+            }
+        }
+        let behaviour = match client.random.between(0, 99) {
+            0..40 => Behaviour::Works,
+            40..60 => Behaviour::Throttles,
+            60..75 => Behaviour::RefusesAll,
+            75..86 => Behaviour::Down,
+            86..97 => Behaviour::LosesAnswers,
+            _ => Behaviour::Silent,
+        };
+        let history = &client.shared.history;
+        history.note(format_args!("endpoint: {behaviour:?}"));
+        endpoint.behave(behaviour);
+        client.idle(LONGEST_INTERVAL).await;
+    }
+    endpoint.behave(Behaviour::Works);
+}
