@@ -95,6 +95,14 @@ impl ApiError {
             }
             _ => error,
         };
+        let error = ["u8", "u16", "u32", "u64", "usize", "i32", "i64"]
+            .iter()
+            .fold(error, |error, name| {
+                error.replace(
+                    &format!("expected {name}"),
+                    "expected a whole number within its range",
+                )
+            });
         ApiError::malformed(format!("{what} cannot be read: {error}"))
     }
 

@@ -95,7 +95,10 @@ fn parse<'de, T: Deserialize<'de>>(
     let read = read.and_then(|value| parser.end().map(|()| value));
     read.map_err(|error| {
         let fault = findings.take_fault();
-        fault.unwrap_or_else(|| ApiError::unreadable(what, &error))
+        fault.unwrap_or_else(|| match findings.unreadable().filter(|_| error.is_data()) {
+            Some(path) => ApiError::unreadable(&format!("`{path}` in {what}"), &error),
+            None => ApiError::unreadable(what, &error),
+        })
     })
 }
 

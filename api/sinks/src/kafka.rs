@@ -75,10 +75,10 @@ fn client_tls(endpoint: &Endpoint) -> TlsConfig {
         None => TlsConfig::new().with_native_roots(),
     };
     match (&endpoint.client_certificate, &endpoint.client_key) {
-            (Some(chain), Some(key)) => {
-                tls.with_client_cert_pem(chain.as_str(), key.expose().as_bytes().to_vec())
-            }
-            _ => tls,
+        (Some(chain), Some(key)) => {
+            tls.with_client_cert_pem(chain.as_str(), key.expose().as_bytes().to_vec())
+        }
+        _ => tls,
     }
 }
 

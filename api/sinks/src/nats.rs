@@ -102,7 +102,11 @@ impl Settings {
 ///
 /// A stream compares ids whatever their subjects, so the id has the endpoint. Its time tells the event from one of
 /// another hub that had this name. Without an endpoint the id is that of release 0.2.
-pub(crate) fn header_block(hub: &HubName, endpoint: Option<&str>, message: &RoutedMessage) -> String {
+pub(crate) fn header_block(
+    hub: &HubName,
+    endpoint: Option<&str>,
+    message: &RoutedMessage,
+) -> String {
     let mut block = format!("NATS/1.0\r\nNats-Msg-Id: {}", global_id(hub, message));
     if let Some(endpoint) = endpoint {
         let _ = write!(block, "/{endpoint}/{}", message.enqueued_at.as_millis());

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use roost_actors::sink::{Connector, Destination, Sink, Verdict};
 use roost_actors::HubClient;
+use roost_actors::sink::{Connector, Destination, Sink, Verdict};
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage};
 use roost_model::{Precondition, Timestamp};
 use serde_json::json;
@@ -89,7 +89,9 @@ impl SimEndpoint {
             received.refused.insert(number);
             return Verdict::Refused("invalid".into());
         }
-        received.taken.push(((message.partition, message.sequence), number));
+        received
+            .taken
+            .push(((message.partition, message.sequence), number));
         Verdict::Accepted
     }
 }

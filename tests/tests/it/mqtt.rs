@@ -10,5 +10,6 @@ pub(crate) mod methods;
 mod mosquitto;
 mod refused;
 mod session;
+mod short_records;
 mod telemetry;
 mod twins;

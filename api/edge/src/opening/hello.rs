@@ -1,4 +1,4 @@
-//! The few facts of a ClientHello (RFC 5246 §7.4.1.2, RFC 8446 §4.1.2) that explain why nothing came of it.
+//! The few facts of a ClientHello (RFC 5246 §7.4.1.2, RFC 8446 §4.1.2) that the TLS library does not tell.
 
 use std::ops::BitOr;
 
@@ -9,6 +9,8 @@ pub(crate) struct Hello {
     pub(super) suites: Certificates,
     /// By the signatures that it verifies.
     pub(super) signatures: Certificates,
+    /// The most bytes of plaintext that it wants in a record (RFC 6066 §4).
+    pub(crate) max_fragment_length: Option<u16>,
 }
 
 /// Kinds of certificates that a client can read.
@@ -35,6 +37,8 @@ const ECDSA: Certificates = Certificates {
     ecdsa: true,
 };
 
+/// The extension `max_fragment_length`.
+const MAX_FRAGMENT_LENGTH: u16 = 1;
 /// The extension `signature_algorithms`.
 const SIGNATURE_ALGORITHMS: u16 = 13;
 
@@ -72,7 +76,8 @@ impl Hello {
             if kind == SIGNATURE_ALGORITHMS {
                 let schemes = content.get(2..)?;
                 self.signatures = pairs(schemes).map(of_scheme).fold(NONE, BitOr::bitor);
-                return Some(());
+            } else if let (MAX_FRAGMENT_LENGTH, [code @ 1..=4]) = (kind, content) {
+                self.max_fragment_length = Some(256 << code);
             }
         }
     }

@@ -38,6 +38,18 @@ pub enum ArrivalError {
     Header(#[from] InvalidHeader),
 }
 
+// === impl Arrival ===
+
+impl Arrival {
+    /// The most bytes of plaintext that the client wants in a TLS record, if it has named a limit.
+    pub fn max_fragment_length(&self) -> Option<usize> {
+        match self.opening {
+            Opening::Tls(hello) => hello.max_fragment_length.map(usize::from),
+            _ => None,
+        }
+    }
+}
+
 // === impl ProxyConfig ===
 
 impl ProxyConfig {

@@ -1,6 +1,6 @@
 //! The refused and ignored fields of a document that is being read.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Range;
 
 use serde_json::value::RawValue;
@@ -13,6 +13,8 @@ pub(super) struct Findings {
     pub(super) unknown_fields: UnknownFields,
     /// The detailed error, for which serde's errors have no room.
     fault: Cell<Option<ApiError>>,
+    /// The path of the innermost value that could not be read.
+    unreadable: OnceCell<String>,
     /// The addresses of ignored values, which are slices of the document's text.
     ignored: RefCell<Vec<Range<usize>>>,
 }
@@ -22,6 +24,7 @@ impl Findings {
         Findings {
             unknown_fields,
             fault: Cell::new(None),
+            unreadable: OnceCell::new(),
             ignored: RefCell::default(),
         }
     }
@@ -32,6 +35,15 @@ impl Findings {
 
     pub(super) fn take_fault(&self) -> Option<ApiError> {
         self.fault.take()
+    }
+
+    /// An error passes the values around its own, too, so only the first call counts.
+    pub(super) fn note_unreadable(&self, path: impl ToString) {
+        self.unreadable.get_or_init(|| path.to_string());
+    }
+
+    pub(super) fn unreadable(&self) -> Option<&String> {
+        self.unreadable.get()
     }
 
     /// Records an ignored value, and returns how many there are now.

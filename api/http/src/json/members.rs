@@ -188,7 +188,8 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Checked<'_, S> {
 
     fn deserialize<D: Deserializer<'de>>(self, value: D) -> Result<S::Value, D::Error> {
         let value = self.with(value);
-        self.inner.deserialize(value)
+        let read = self.inner.deserialize(value);
+        read.inspect_err(|_| self.findings.note_unreadable(self.at))
     }
 }
 

@@ -177,3 +177,21 @@ fn a_body_may_be_a_file_that_windows_saved() {
     let told = text(b"{\"name\":\"K\xf6ln\"}").unwrap_err();
     assert!(told.text().contains("ANSI"), "{told}");
 }
+
+#[test]
+fn a_value_of_the_wrong_type_is_named_by_its_path() {
+    let told = |json| {
+        let read = read::<roost_model::routing::Routing>("the body", json);
+        read.unwrap_err().text().to_owned()
+    };
+    let wordy = told(r#"{"endpoints":{"http":[{},{"maxBatchSize":"many"}]}}"#);
+    let expected =
+        "`endpoints.http[1].maxBatchSize` in the body cannot be read: expected a whole number";
+    assert!(wordy.starts_with(expected), "{wordy}");
+    let mistyped = told(r#"{"routes":[{"isEnabled":"yes"}]}"#);
+    assert!(
+        mistyped.starts_with("`routes[0].isEnabled` in the body"),
+        "{mistyped}"
+    );
+    assert!(told(r#"{"routes":[{"#).starts_with("the body cannot be read"));
+}

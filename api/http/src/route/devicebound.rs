@@ -84,7 +84,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         None => respond::nothing(),
         Some(message) => {
             let mut response = HttpResponse::Ok();
-            let names = describe(&mut response, &identity, &message);
+            let names = describe(call.headers(), &mut response, &identity, &message);
             Spelling::ask(&call.request, names);
             response.content_type("application/octet-stream");
             Ok(response.body(message.content.body))

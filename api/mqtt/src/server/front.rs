@@ -25,9 +25,13 @@ use crate::connection::feature::devicebound::TakeAcknowledgements;
 use crate::connection::feature::publish;
 use crate::connection::{Connection, Worker, control};
 use crate::handshake::handshake;
-use crate::preface::{PrefaceCodec, arrival};
+use crate::preface::{OldProtocolCodec, PrefaceCodec, arrival};
 use crate::slot::{Certificates, Slot};
 use crate::subscribe::protocol;
+
+const RECORD_HEADER_BYTES: usize = 5;
+/// CONNACK with code 1, which MQTT 3.1 has as well.
+const UNACCEPTABLE_VERSION: [u8; 4] = [0x20, 2, 0, 1];
 
 type Mqtt = Pipeline<(Rc<Slot>, IoBoxed), (), MqttError<Infallible>>;
 type Tls = Pipeline<Io, Io<Layer<TlsServerFilter>>, std::io::Error>;
@@ -35,6 +39,7 @@ type Tls = Pipeline<Io, Io<Layer<TlsServerFilter>>, std::io::Error>;
 /// MQTT over TLS.
 pub(super) struct TlsFront {
     tls: Tls,
+    config: Arc<rustls::ServerConfig>,
     back: Back,
 }
 
@@ -52,9 +57,18 @@ struct Back {
 impl TlsFront {
     pub(super) fn new(config: Arc<rustls::ServerConfig>, worker: Rc<Worker>) -> Self {
         Self {
-            tls: Pipeline::new((), TlsAcceptor::new(config)),
+            tls: Pipeline::new((), TlsAcceptor::new(Arc::clone(&config))),
+            config,
             back: Back::new(worker),
         }
+    }
+
+    /// An acceptor whose records have at most so many bytes of plaintext. Rustls ignores a client's wish for that,
+    /// and small devices have no room for more.
+    fn with_short_records(&self, bytes: usize) -> Tls {
+        let mut config = rustls::ServerConfig::clone(&self.config);
+        config.max_fragment_size = Some(bytes + RECORD_HEADER_BYTES);
+        Pipeline::new((), TlsAcceptor::from(config))
     }
 }
 
@@ -108,7 +122,11 @@ impl Service<(), Io> for TlsFront {
             let _ = io.shutdown().await;
             return Ok(());
         }
-        match self.tls.call_static(io).await {
+        let accepted = match arrival.max_fragment_length() {
+            Some(bytes) => self.with_short_records(bytes).call_static(io),
+            None => self.tls.call_static(io),
+        };
+        match accepted.await {
             Ok(io) => {
                 let (peer, certificates) = (arrival.client.to_string().into(), certificates(&io));
                 self.back.serve(peer, certificates, io).await;
@@ -167,6 +185,21 @@ impl Back {
 
     /// Runs one connection to its end.
     async fn serve(&self, peer: Rc<str>, certificates: Option<Certificates>, io: Io<impl Filter>) {
+        let limit = Millis::from(self.worker.handshake_timeout);
+        match timeout(limit, io.recv(&OldProtocolCodec)).await {
+            Ok(Ok(Some(false))) => {}
+            Ok(Ok(Some(true))) => {
+                self.worker.metrics.refused("Protocol");
+                tracing::warn!(%peer, "connection refused: the client speaks MQTT 3.1; set it to 3.1.1");
+                let _ = io.encode_slice(&UNACCEPTABLE_VERSION);
+                let _ = io.shutdown().await;
+                return;
+            }
+            Ok(_) => return self.refuse(&peer, Ok(())),
+            Err(()) => {
+                return self.refuse(&peer, Err(MqttError::Connect(MqttConnectError::Timeout)));
+            }
+        }
         let io = IoBoxed::from(io.add_filter(LengthGuard::default()));
         let slot = Slot::new(peer, self.worker.transport, certificates);
         let slot = Rc::new(slot);
@@ -182,13 +215,12 @@ impl Back {
         match slot.number() {
             Some(number) => self.worker.remove(number),
             None if slot.refused.get() => {}
-            None => self.refuse(&slot, result),
+            None => self.refuse(&slot.peer, result),
         }
     }
 
     /// A connection that ended before its CONNECT could be answered.
-    fn refuse(&self, slot: &Slot, result: Result<(), MqttError<Infallible>>) {
-        let peer = &slot.peer;
+    fn refuse(&self, peer: &str, result: Result<(), MqttError<Infallible>>) {
         match result {
             Err(MqttError::Connect(MqttConnectError::Disconnected(_))) | Ok(()) => {
                 tracing::debug!(%peer, "connection closed by the client before CONNECT");

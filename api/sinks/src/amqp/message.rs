@@ -89,10 +89,15 @@ mod tests {
     fn only_service_bus_limits_the_size_of_properties() {
         let fits = |kind, sizes: &[usize]| {
             let values = Vec::from_iter(sizes.iter().map(|size| "x".repeat(size - 1)));
-            let properties = ["a", "b"].into_iter().zip(values.iter().map(String::as_str));
+            let properties = ["a", "b"]
+                .into_iter()
+                .zip(values.iter().map(String::as_str));
             of(&hub(), kind, &message("d", &Vec::from_iter(properties), "")).is_ok()
         };
-        for kind in [EndpointKind::ServiceBusQueues, EndpointKind::ServiceBusTopics] {
+        for kind in [
+            EndpointKind::ServiceBusQueues,
+            EndpointKind::ServiceBusTopics,
+        ] {
             assert!(fits(kind, &[MAX_PROPERTY_BYTES, 30_000]));
             assert!(!fits(kind, &[MAX_PROPERTY_BYTES + 1]));
             assert!(!fits(kind, &[MAX_PROPERTY_BYTES; 2]));

@@ -275,7 +275,9 @@ mod tests {
             let Ok((_, Builder::S3(builder))) = s3(&endpoint(members), "b") else {
                 panic!("the settings are refused");
             };
-            builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_some()
+            builder
+                .get_config_value(&AmazonS3ConfigKey::Checksum)
+                .is_some()
         };
         assert!(has_checksum(None) && !has_checksum(Some("https://minio:9000")));
     }

@@ -101,7 +101,9 @@ impl Shared {
         };
         let mut broker = timeout(HANDSHAKE_TIMEOUT, Box::pin(handshakes)).await??;
         // Success, and an address that nobody reads.
-        client.write_all(&[SOCKS, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await?;
+        client
+            .write_all(&[SOCKS, 0, 0, 1, 0, 0, 0, 0, 0, 0])
+            .await?;
         copy_bidirectional(&mut client, &mut broker).await.map(drop)
     }
 
@@ -117,7 +119,9 @@ impl Shared {
         client.write_all(&[version, 0]).await?;
         let host = match client.read_u32().await?.to_be_bytes() {
             [SOCKS, CONNECT, _, 1] => Ipv4Addr::from(client.read_u32().await?).to_string(),
-            [SOCKS, CONNECT, _, 3] => String::from_utf8_lossy(&read_counted(client).await?).into_owned(),
+            [SOCKS, CONNECT, _, 3] => {
+                String::from_utf8_lossy(&read_counted(client).await?).into_owned()
+            }
             [SOCKS, CONNECT, _, 4] => Ipv6Addr::from(client.read_u128().await?).to_string(),
             _ => return Err(ErrorKind::InvalidData.into()),
         };
@@ -148,7 +152,10 @@ mod tests {
         let tls = Tls::parse(&Default::default()).unwrap();
         let relay = Relay::start(dialer, tls).await.unwrap();
         let mut client = TcpStream::connect(relay.proxy.address()).await.unwrap();
-        client.write_all(b"\x05\x01\x02\x01\x05roost\x05wrong").await.unwrap();
+        client
+            .write_all(b"\x05\x01\x02\x01\x05roost\x05wrong")
+            .await
+            .unwrap();
         let mut answer = Vec::new();
         client.read_to_end(&mut answer).await.unwrap();
         assert_eq!(answer, [SOCKS, BY_PASSWORD]);

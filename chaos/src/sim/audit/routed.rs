@@ -37,7 +37,11 @@ impl Routed {
         let mut nodes = world.nodes.values();
         let node = nodes.find(|node| world.stays(node.id()) && !node.is_ending());
         let node = node.context("there is no node")?;
-        let hub = node.services().context("a node does not serve")?.system.hub();
+        let hub = node
+            .services()
+            .context("a node does not serve")?
+            .system
+            .hub();
         let last = Arc::new(Mutex::new(Err(anyhow::anyhow!("no answer"))));
         let filled = Arc::clone(&last);
         node.spawn(async move {
@@ -70,7 +74,9 @@ async fn read_caught_up(hub: &HubClient) -> anyhow::Result<Routed> {
     let lanes = health.context("there is no endpoint")?.lanes;
     ensure!(lanes.iter().all(|lane| lane.backlog == 0), "{lanes:?}");
     let mut routed = Routed {
-        is_list_cut: lanes.iter().any(|lane| lane.record.set_aside.len() == MAX_SET_ASIDE),
+        is_list_cut: lanes
+            .iter()
+            .any(|lane| lane.record.set_aside.len() == MAX_SET_ASIDE),
         ..Routed::default()
     };
     let mut from = (PartitionId(0), SequenceNumber::FIRST);

@@ -31,11 +31,15 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
         let (number, is_refused) = (event.number, refused.contains(&event.number));
         let is_dead = routed.dead_letters.contains(&event.place);
         if is_dead && !is_refused {
-            breaches.push(format!("event {number} is a dead letter, and was never refused"));
+            breaches.push(format!(
+                "event {number} is a dead letter, and was never refused"
+            ));
         }
         let is_excused = event.gone_at.is_some() || (is_refused && routed.is_list_cut);
         if !is_dead && !is_excused && !arrived.contains(&event.place) {
-            breaches.push(format!("event {number} has not arrived, and is no dead letter"));
+            breaches.push(format!(
+                "event {number} has not arrived, and is no dead letter"
+            ));
         }
     }
     breaches

@@ -115,7 +115,8 @@ impl Endpoint {
     /// # Errors
     /// One of them is no URL. The text does not repeat it.
     pub fn urls(&self) -> Result<Vec<url::Url>, String> {
-        self.parse_urls().map_err(|error| format!("url is no URL: {error}"))
+        self.parse_urls()
+            .map_err(|error| format!("url is no URL: {error}"))
     }
 
     fn parse_urls(&self) -> Result<Vec<url::Url>, url::ParseError> {

@@ -24,8 +24,6 @@ pub(super) fn whole_number<'de, D: Deserializer<'de>, T: TryFrom<u64>>(
     let whole = number.filter(|number| *number >= 0.0 && number.fract() == 0.0);
     match whole.and_then(|number| T::try_from(number as u64).ok()) {
         Some(number) => Ok(Some(number)),
-        None => Err(D::Error::custom(
-            "expected a whole number within its range",
-        )),
+        None => Err(D::Error::custom("expected a whole number within its range")),
     }
 }

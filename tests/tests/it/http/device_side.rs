@@ -228,6 +228,33 @@ async fn a_message_comes_with_headers_in_the_letter_case_that_devices_look_for()
 }
 
 #[tokio::test]
+async fn no_property_of_a_message_is_garbled_or_left_out() {
+    let device = TestDevice::create("https-umlauts").await;
+    let path = "/devices/https-umlauts/messages/devicebound";
+    let message = json!([{ "body": "", "properties": {
+        "iothub-app-ort": "Köln", "iothub-app-größe": "1", "iothub-app-preis": "1€" } }]);
+    let cases: [(_, &[u8], &[u8]); 2] = [
+        ("curl/8", "Köln".as_bytes(), "1€".as_bytes()),
+        ("azure-iot-device/1.18.4", b"K\xf6ln", b"1%E2%82%AC"),
+    ];
+    for (agent, town, price) in cases {
+        let post = owner(0).authorized(Method::POST, path);
+        let post = post.header("Content-Type", BATCH).body(message.to_string());
+        assert_eq!(post.send().await.unwrap().status(), 201);
+        let get = owner(0)
+            .request(Method::GET, path)
+            .header("User-Agent", agent);
+        let get = get.header("Authorization", device.credential.token());
+        let answer = get.send().await.unwrap();
+        let property = |name| answer.headers()[format!("iothub-app-{name}")].as_bytes();
+        assert_eq!(
+            ["ort", "preis", "gr%c3%b6%c3%9fe"].map(property),
+            [town, price, b"1"]
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_time_of_creation_is_a_time_under_either_of_its_names() {
     let device = TestDevice::create("https-created").await;
     for name in ["iothub-creationtimeutc", "iothub-creation-time-utc"] {

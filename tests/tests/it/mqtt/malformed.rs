@@ -47,6 +47,19 @@ async fn other_versions_of_the_protocol_are_not_accepted() {
     }
 }
 
+#[test]
+fn a_client_of_mqtt_3_1_is_told_that_its_version_is_unacceptable() {
+    let connect = b"\x10\x0f\0\x06MQIsdp\x03\x02\0\x3c\0\x01d";
+    // In single bytes up to the end of the protocol's name, and whole.
+    for (bytes, size) in [(&connect[..10], 1), (&connect[..], connect.len())] {
+        let mut connection = RawMqtt::open(node(0)).unwrap();
+        bytes.chunks(size).for_each(|piece| connection.send(piece));
+        let answer = connection.receive().unwrap().unwrap();
+        assert_eq!((answer.first, answer.body), (0x20, vec![0, 1]));
+        connection.expect_close().unwrap();
+    }
+}
+
 #[tokio::test]
 async fn a_malformed_packet_ends_the_session_and_stores_nothing() {
     let device = TestDevice::create("malformed-later").await;

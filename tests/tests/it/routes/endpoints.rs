@@ -54,9 +54,11 @@ async fn so_does_every_endpoint_without_tls_self_signed_or_behind_a_proxy() {
         "self-signed-postgresql",
         "pgbouncer",
     ];
-    let names = names
-        .into_iter()
-        .chain(["small-rabbitmq", "locked-minio"].into_iter().filter(|_| has_all_servers()));
+    let names = names.into_iter().chain(
+        ["small-rabbitmq", "locked-minio"]
+            .into_iter()
+            .filter(|_| has_all_servers()),
+    );
     let mut targets = Vec::new();
     for name in names {
         targets.push(target(&hub, name).await);

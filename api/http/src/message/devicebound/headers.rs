@@ -1,20 +1,48 @@
 //! The headers of a message that a device receives.
 
 use actix_web::HttpResponseBuilder;
-use actix_web::http::header::{HeaderName, HeaderValue};
+use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_actors::client::ReceivedMessage;
 use roost_model::{Acknowledge, Identity, SystemProperty};
 
+/// The characters of ASCII that a header's name cannot have (RFC 9110, 5.6.2).
+const NOT_IN_NAMES: &AsciiSet = &CONTROLS
+    .add(b' ')
+    .add(b'"')
+    .add(b'(')
+    .add(b')')
+    .add(b',')
+    .add(b'/')
+    .add(b':')
+    .add(b';')
+    .add(b'<')
+    .add(b'=')
+    .add(b'>')
+    .add(b'?')
+    .add(b'@')
+    .add(b'[')
+    .add(b'\\')
+    .add(b']')
+    .add(b'{')
+    .add(b'}');
+const NOT_IN_ENCODED_VALUES: &AsciiSet = &CONTROLS.add(b'%');
+/// How the `User-Agent` of the Node SDK begins. Node reads the values of headers as Latin-1.
+const NODE_SDK: &[u8] = b"azure-iot-device/";
+
 /// Writes the headers that the device SDKs read, and gives the names that have to be spelt and ordered as they are
-/// here. A property that HTTP has no header for is left out.
+/// here. What a header cannot carry to this client is percent-encoded.
 pub(crate) fn describe(
+    request: &HeaderMap,
     response: &mut HttpResponseBuilder,
     identity: &Identity,
     message: &ReceivedMessage,
 ) -> Vec<String> {
+    let agent = request.get(USER_AGENT);
+    let reads_latin_1 = agent.is_some_and(|agent| agent.as_bytes().starts_with(NODE_SDK));
     let mut spelt = Vec::new();
     let mut set = |name: &str, value: &str| {
-        if let Some(pair) = pair(name, value) {
+        if let Some(pair) = pair(name, value, reads_latin_1) {
             // Two properties may differ in letter case alone.
             response.append_header(pair);
             spelt.push(name.to_owned());
@@ -36,6 +64,7 @@ pub(crate) fn describe(
     }
     for (name, value) in &message.content.properties {
         let value = value.as_deref().unwrap_or_default();
+        let name = utf8_percent_encode(name, NOT_IN_NAMES);
         set(&format!("iothub-app-{name}"), value);
     }
     spelt
@@ -68,8 +97,18 @@ fn name(property: SystemProperty) -> Option<&'static str> {
     })
 }
 
-fn pair(name: &str, value: &str) -> Option<(HeaderName, HeaderValue)> {
+fn pair(name: &str, value: &str, in_latin_1: bool) -> Option<(HeaderName, HeaderValue)> {
     let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
-    let value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
-    Some((name, value))
+    let exact = match in_latin_1 {
+        true => value.chars().map(|one| u8::try_from(one).ok()).collect(),
+        false => Some(value.as_bytes().to_vec()),
+    };
+    let exact = exact.and_then(|bytes| HeaderValue::from_bytes(&bytes).ok());
+    let encoded = || {
+        utf8_percent_encode(value, NOT_IN_ENCODED_VALUES)
+            .to_string()
+            .parse()
+            .ok()
+    };
+    Some((name, exact.or_else(encoded)?))
 }

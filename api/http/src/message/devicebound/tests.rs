@@ -109,7 +109,12 @@ fn a_device_finds_everything_in_the_headers() {
         },
     };
     let mut response = HttpResponse::Ok();
-    let spelt = describe(&mut response, &"dev".parse().unwrap(), &message);
+    let spelt = describe(
+        &Default::default(),
+        &mut response,
+        &"dev".parse().unwrap(),
+        &message,
+    );
     for name in [
         "ETag",
         "ContentType",

@@ -81,7 +81,9 @@ impl Endpoint {
 
     fn check_urls(&self, kind: EndpointKind) -> Result<(), InvalidEndpoint> {
         let schemes = kind.shape().schemes;
-        let urls = self.parse_urls().map_err(|cause| InvalidEndpoint::Url(schemes, cause))?;
+        let urls = self
+            .parse_urls()
+            .map_err(|cause| InvalidEndpoint::Url(schemes, cause))?;
         let fits = |url: &url::Url| {
             schemes.contains(&url.scheme()) && url.scheme() == urls[0].scheme() && url.has_host()
         };

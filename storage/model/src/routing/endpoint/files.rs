@@ -91,7 +91,11 @@ impl FileSettings {
         ];
         for (member, value, range) in ranges {
             if !range.contains(&value) {
-                return Err(InvalidEndpoint::OutOfRange { member, value, range });
+                return Err(InvalidEndpoint::OutOfRange {
+                    member,
+                    value,
+                    range,
+                });
             }
         }
         if let Some(token) = TOKENS

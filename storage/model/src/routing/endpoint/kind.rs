@@ -29,9 +29,20 @@ pub(super) struct Shape {
     optional: Names,
 }
 
-const OF_ALL: Names =
-    &["caCertificate", "clientCertificate", "clientKey", "maxMessageSizeInBytes", "startAt", "isPaused"];
-const OF_FILES: Names = &["encoding", "fileNameFormat", "batchFrequencyInSeconds", "maxChunkSizeInBytes"];
+const OF_ALL: Names = &[
+    "caCertificate",
+    "clientCertificate",
+    "clientKey",
+    "maxMessageSizeInBytes",
+    "startAt",
+    "isPaused",
+];
+const OF_FILES: Names = &[
+    "encoding",
+    "fileNameFormat",
+    "batchFrequencyInSeconds",
+    "maxChunkSizeInBytes",
+];
 
 impl EndpointKind {
     pub fn writes_files(self) -> bool {
@@ -40,29 +51,68 @@ impl EndpointKind {
 
     pub(super) fn shape(self) -> Shape {
         let (schemes, required, optional): (Names, Names, Names) = match self {
-            Self::EventHubs | Self::ServiceBusQueues | Self::ServiceBusTopics => {
-                (&[], &["connectionString"], &["authenticationType", "entityPath"])
-            }
-            Self::StorageContainers => (&[], &["connectionString", "containerName"], &["authenticationType"]),
+            Self::EventHubs | Self::ServiceBusQueues | Self::ServiceBusTopics => (
+                &[],
+                &["connectionString"],
+                &["authenticationType", "entityPath"],
+            ),
+            Self::StorageContainers => (
+                &[],
+                &["connectionString", "containerName"],
+                &["authenticationType"],
+            ),
             Self::Http => (
                 &["https", "http"],
                 &["url"],
-                &["username", "password", "token", "headers", "signingKey", "maxBatchSize"],
+                &[
+                    "username",
+                    "password",
+                    "token",
+                    "headers",
+                    "signingKey",
+                    "maxBatchSize",
+                ],
             ),
-            Self::Kafka => (&["kafkas", "kafka"], &["url", "topic"], &["username", "password", "mechanism"]),
-            Self::Postgresql => (&["postgresql", "postgres"], &["url", "username", "table"], &["password"]),
-            Self::Mqtt => (&["mqtts", "mqtt"], &["url", "topic"], &["username", "password", "encoding"]),
-            Self::Amqp => (&["amqps", "amqp"], &["url", "address"], &["username", "password"]),
+            Self::Kafka => (
+                &["kafkas", "kafka"],
+                &["url", "topic"],
+                &["username", "password", "mechanism"],
+            ),
+            Self::Postgresql => (
+                &["postgresql", "postgres"],
+                &["url", "username", "table"],
+                &["password"],
+            ),
+            Self::Mqtt => (
+                &["mqtts", "mqtt"],
+                &["url", "topic"],
+                &["username", "password", "encoding"],
+            ),
+            Self::Amqp => (
+                &["amqps", "amqp"],
+                &["url", "address"],
+                &["username", "password"],
+            ),
             Self::Nats => (
                 &["tls", "nats"],
                 &["url", "subject"],
                 &["username", "password", "token", "credentials"],
             ),
-            Self::Influxdb => (&["https", "http"], &["url"], &["measurement", "username", "password", "token"]),
+            Self::Influxdb => (
+                &["https", "http"],
+                &["url"],
+                &["measurement", "username", "password", "token"],
+            ),
             Self::Objects => (
                 &["s3", "gs", "folder"],
                 &["url"],
-                &["serviceUrl", "region", "username", "password", "credentials"],
+                &[
+                    "serviceUrl",
+                    "region",
+                    "username",
+                    "password",
+                    "credentials",
+                ],
             ),
         };
         Shape {

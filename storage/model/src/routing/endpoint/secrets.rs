@@ -81,7 +81,10 @@ impl Endpoint {
     }
 
     /// Replaces each mask by the secret that `stored` has in that place. No secret follows to another server.
-    pub(in crate::routing) fn unmask(&mut self, stored: Option<&Endpoint>) -> Result<(), InvalidEndpoint> {
+    pub(in crate::routing) fn unmask(
+        &mut self,
+        stored: Option<&Endpoint>,
+    ) -> Result<(), InvalidEndpoint> {
         let has_moved = stored.is_some_and(|stored| !self.stays_with(stored));
         let none = Endpoint::default();
         let unmasked = self.unmask_from(stored.filter(|_| !has_moved).unwrap_or(&none));
