@@ -54,7 +54,7 @@ async fn nodes_of_0_2_with_two_hubs_are_upgraded_one_by_one_and_their_routes_los
     let report = upgrade_from("01e7586", Ipv4Addr::new(127, 0, 23, 11)).await;
     let arrived: Vec<usize> = report.deliveries.iter().map(|one| one.arrived).collect();
     assert!(
-        arrived.len() == 2 && arrived.iter().all(|events| *events >= 200),
+        arrived.len() == 3 && arrived.iter().all(|events| *events >= 200),
         "too little to tell anything: {arrived:?} events at the endpoints"
     );
 }

@@ -32,7 +32,8 @@ struct RoutedHub {
 }
 
 impl Routed {
-    /// Creates a second hub with devices of its own, and routes the telemetry of both hubs to files.
+    /// Creates a second hub with devices of its own, and routes the telemetry of both hubs to files, and that
+    /// of the second one to a NATS stream, which must recognize the repeats of either release.
     pub(super) async fn start(fleet: &mut Fleet) -> anyhow::Result<Self> {
         // A new cluster is ready a moment before it has reached its release's level.
         let operator = fleet.operator(1);
@@ -48,7 +49,7 @@ impl Routed {
 
         let telemetry = "starts_with($connectionDeviceId, 'telemetry-')";
         let first = RoutedHub::start(fleet, fleet.service(1)?, &["folder"], telemetry).await?;
-        let second = RoutedHub::start(fleet, owner, &["folder"], "true").await?;
+        let second = RoutedHub::start(fleet, owner, &["folder", "nats"], "true").await?;
         let (trust, mut publishers) = (fleet.trust()?, Vec::new());
         for number in 0..DEVICES {
             let id = format!("routed-{number}").parse()?;

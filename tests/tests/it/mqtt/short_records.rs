@@ -18,7 +18,7 @@ async fn a_device_that_asks_for_short_tls_records_gets_its_twin_in_such() {
         .body(desired.to_string());
     assert_eq!(patch.send().await.unwrap().status(), 200);
 
-    let trace = tempfile::NamedTempFile::new().unwrap();
+    let trace = std::env::temp_dir().join(format!("roost-records-{}", std::process::id()));
     let mut client = Command::new("timeout")
         .args([
             "60",
@@ -37,7 +37,7 @@ async fn a_device_that_asks_for_short_tls_records_gets_its_twin_in_such() {
             "-msg",
             "-msgfile",
         ])
-        .arg(trace.path())
+        .arg(&trace)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -66,8 +66,9 @@ async fn a_device_that_asks_for_short_tls_records_gets_its_twin_in_such() {
     client.wait().unwrap();
 
     // A record's header follows its title, as five bytes in hex.
-    let trace = std::fs::read_to_string(trace.path()).unwrap();
-    let lines = Vec::from_iter(trace.lines());
+    let text = std::fs::read_to_string(&trace).unwrap();
+    std::fs::remove_file(trace).unwrap();
+    let lines = Vec::from_iter(text.lines());
     let headers = lines
         .windows(2)
         .filter(|pair| pair[0].starts_with("<<<") && pair[0].contains("RecordHeader"));
