@@ -49,6 +49,7 @@ need_servers() {
   need influxdb type -P influxd
   need nginx-light type -P nginx
   need pgbouncer type -P pgbouncer
+  need openssl type -P openssl
 }
 
 install_missing() {

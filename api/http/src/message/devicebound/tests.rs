@@ -104,7 +104,11 @@ fn a_device_finds_everything_in_the_headers() {
                 (SystemProperty::ContentType, "text/plain".into()),
                 (SystemProperty::AbsoluteExpiryTime, "ignored".into()),
             ],
-            properties: vec![("Color".into(), Some("red".into())), ("flag".into(), None)],
+            properties: vec![
+                ("Color".into(), Some("red".into())),
+                ("flag".into(), None),
+                ("größe 1".into(), None),
+            ],
             body: Bytes::new(),
         },
     };
@@ -141,6 +145,7 @@ fn a_device_finds_everything_in_the_headers() {
         ("contenttype", "text/plain"),
         ("iothub-app-color", "red"),
         ("iothub-app-flag", ""),
+        ("iothub-app-gr%c3%b6%c3%9fe%201", ""),
     ] {
         assert_eq!(header(name).as_deref(), Some(value), "{name}");
     }

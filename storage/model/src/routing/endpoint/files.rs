@@ -11,7 +11,7 @@ use crate::id::PartitionId;
 use crate::routing::lane::Seal;
 
 const DEFAULT_NAME_FORMAT: &str = "{iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}";
-pub(super) const TOKENS: [&str; 7] = [
+const TOKENS: [&str; 7] = [
     "{iothub}",
     "{partition}",
     "{YYYY}",
@@ -102,7 +102,7 @@ impl FileSettings {
             .iter()
             .find(|token| !self.name_format.contains(**token))
         {
-            return Err(InvalidEndpoint::MissingToken(token));
+            return Err(InvalidEndpoint::MissingToken(token, &TOKENS));
         }
         let rest = TOKENS.iter().fold(self.name_format.clone(), |rest, token| {
             rest.replace(token, "x")

@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 
 use super::EndpointKind;
-use super::files::TOKENS;
 use crate::routing::secret::MASK;
 use crate::time::Timestamp;
 
@@ -42,8 +41,8 @@ pub(in crate::routing) enum InvalidEndpoint {
         value: u64,
         range: RangeInclusive<u64>,
     },
-    #[error("fileNameFormat lacks {}; it needs all of {}", .0, TOKENS.join(" "))]
-    MissingToken(&'static str),
+    #[error("fileNameFormat lacks {}; it needs all of {}", .0, .1.join(" "))]
+    MissingToken(&'static str, &'static [&'static str]),
     #[error("fileNameFormat must be a relative path of its tokens and of A-Z, a-z, 0-9 and -._=")]
     FileName,
     #[error("{0:.64} is {MASK}, but the endpoint's server has changed: give the secret again")]
