@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
+use roost_model::nearest::{Reach, nearest};
 use roost_model::{ByteSize, HubName};
 use roost_partition::BackupRow;
 
@@ -31,6 +32,12 @@ messages, dead letters, feedback, events and routes. All keys of the hub are in 
 certificates and configuration files are not. `roost restore` brings it back.
 
 A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
+
+const SUBCOMMANDS: [&str; 2] = ["verify", "key"];
+/// Words that other commands have in this place.
+const OTHER_COMMANDS: [&str; 9] = [
+    "list", "ls", "show", "status", "create", "delete", "restore", "check", "info",
+];
 
 /// Save everything that a running hub holds
 #[derive(Debug, Args)]
@@ -87,8 +94,10 @@ impl BackupArgs {
             self.rate.is_none_or(|rate| rate.bytes() >= 64 << 10),
             "--rate must be at least 64KiB; a number without a unit means bytes"
         );
+        let to = self.to.context("name a file or a folder")?;
+        refuse_command_as_file(&to)?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let file = file_for(self.to.context("name a file or a folder")?, client.host())?;
+        let file = file_for(to, client.host())?;
         let options = Options {
             events: !self.no_events,
             rate: self.rate,
@@ -113,6 +122,22 @@ impl BackupArgs {
         }
         Ok(())
     }
+}
+
+/// Keeps a mistyped command from writing all keys of the hub into a new file of its name.
+fn refuse_command_as_file(target: &Path) -> anyhow::Result<()> {
+    let is_word = |word: &&str| word.chars().all(|one| one.is_ascii_alphabetic());
+    let Some(word) = target.to_str().filter(is_word).filter(|_| !target.exists()) else {
+        return Ok(());
+    };
+    let advice = match nearest(word, SUBCOMMANDS, Reach::Mistyped) {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None if OTHER_COMMANDS.contains(&word) => "it has `verify` and `key`.".to_owned(),
+        None => return Ok(()),
+    };
+    Err(anyhow!(
+        "`roost backup` has no command `{word}`; {advice} To save a backup under that name, write ./{word}"
+    ))
 }
 
 /// In a folder, or after a `/`, a file whose name sorts by time.
@@ -158,4 +183,23 @@ fn make_key(file: &Path) -> anyhow::Result<()> {
         say!("{public}");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_that_looks_like_a_command_is_no_file_name() {
+        let refusal = |word: &str| {
+            refuse_command_as_file(Path::new(word))
+                .err()
+                .map(|error| error.to_string())
+        };
+        assert!(refusal("verfy").unwrap().contains("did you mean `verify`?"));
+        assert!(refusal("list").unwrap().ends_with("write ./list"));
+        for file in ["./list", "list.backup", "nightly", "-"] {
+            assert_eq!(refusal(file), None);
+        }
+    }
 }

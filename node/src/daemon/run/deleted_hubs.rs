@@ -1,4 +1,4 @@
-//! Leaves the series of deleted hubs out of `/metrics`: the recorder cannot remove a series.
+//! Leaves the series of deleted hubs and endpoints out of `/metrics`: the recorder cannot remove a series.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,8 @@ use tokio::sync::watch;
 pub(super) struct HubLabels {
     /// The hub that had each name last. Series of a renamed hub may still carry an earlier name.
     holders: BTreeMap<String, UnitId>,
-    existing: BTreeSet<UnitId>,
+    /// The hubs that exist, each with the names of its endpoints.
+    existing: BTreeMap<UnitId, BTreeSet<String>>,
 }
 
 impl HubLabels {
@@ -27,7 +28,13 @@ impl HubLabels {
                     .units
                     .iter()
                     .map(|(id, unit)| (*id, unit.settings.configuration.name.as_str()));
-                sender.send_modify(|labels| labels.update(hubs));
+                sender.send_modify(|labels| {
+                    labels.update(hubs);
+                    for (id, routing) in &state.routing {
+                        let endpoints = routing.document.endpoints.iter();
+                        labels.set_endpoints(*id, endpoints.map(|(_, one)| one.name.as_str()));
+                    }
+                });
             }
         });
         labels
@@ -36,32 +43,53 @@ impl HubLabels {
     fn update<'a>(&mut self, hubs: impl IntoIterator<Item = (UnitId, &'a str)>) {
         self.existing.clear();
         for (id, name) in hubs {
-            self.existing.insert(id);
+            self.existing.insert(id, BTreeSet::new());
             self.holders.insert(name.to_owned(), id);
         }
     }
 
-    /// Rendered metrics without the lines about deleted hubs.
+    fn set_endpoints<'a>(&mut self, hub: UnitId, names: impl IntoIterator<Item = &'a str>) {
+        if let Some(endpoints) = self.existing.get_mut(&hub) {
+            *endpoints = names.into_iter().map(str::to_owned).collect();
+        }
+    }
+
+    /// Rendered metrics without the lines about deleted hubs and endpoints.
     pub(super) fn without_deleted(&self, text: &str) -> String {
         let is_kept = |line: &&str| {
-            let holder = hub_label(line).and_then(|name| self.holders.get(name));
-            holder.is_none_or(|id| self.existing.contains(id))
+            let holder = label(line, "hub=\"").and_then(|name| self.holders.get(name));
+            holder.is_none_or(|id| {
+                self.existing.get(id).is_some_and(|endpoints| {
+                    label(line, "endpoint=\"").is_none_or(|name| endpoints.contains(name))
+                })
+            })
         };
         text.split_inclusive('\n').filter(is_kept).collect()
     }
 }
 
-/// The value of the label `hub` in a line of Prometheus' text format. Host names need no escapes.
-fn hub_label(line: &str) -> Option<&str> {
-    let (_, rest) = line
-        .split_once("{hub=\"")
-        .or_else(|| line.split_once(",hub=\""))?;
-    rest.split('"').next()
+/// The value of a label in a line of Prometheus' text format; `opening` is its name with `="`. Names of hubs and
+/// endpoints need no escapes.
+fn label<'l>(line: &'l str, opening: &str) -> Option<&'l str> {
+    let mut found = line.match_indices(opening);
+    let (at, _) = found.find(|(at, _)| line[..*at].ends_with(['{', ',']))?;
+    line[at + opening.len()..].split('"').next()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn series_leave_with_their_endpoint() {
+        let kept = "x{hub=\"a\"} 1\nx{hub=\"a\",endpoint=\"db\"} 1\n";
+        let all =
+            format!("{kept}x{{hub=\"a\",endpoint=\"old\"}} 1\nx{{hub=\"b\",endpoint=\"db\"}} 1\n");
+        let mut labels = HubLabels::default();
+        labels.update([(UnitId(0), "a"), (UnitId(1), "b")]);
+        labels.set_endpoints(UnitId(0), ["db"]);
+        assert_eq!(labels.without_deleted(&all), kept);
+    }
 
     #[test]
     fn series_stay_through_a_renaming_and_leave_with_their_hub() {
