@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use roost_engine::GroupId;
 use roost_model::NodeId;
+use tokio::time::Instant;
 
 use crate::blocking;
 use crate::ids::{list_nodes, partition_of_group};
@@ -26,6 +27,10 @@ use crate::storage_error::StorageError;
 
 /// The pause between two comparisons while a contradiction is undecided.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The same for a replica that was just opened, and that no majority has confirmed yet.
+const CONFIRMATION_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// After this time such a replica serves readers although its peers are silent.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Compares a replica's history with all peers when it is opened, and again while one of them contradicts it.
 pub(crate) fn watch(shared: &Arc<Shared>, group: &Group) {
@@ -39,6 +44,7 @@ pub(crate) fn watch(shared: &Arc<Shared>, group: &Group) {
 async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
     let mut contradictions = group.guard.contradictions();
     let mut reported = BTreeSet::new();
+    let opened = Instant::now();
     loop {
         let (voters, placed) = (group.voter_sets().await, placed(&shared, group.id));
         let mut peers =
@@ -46,15 +52,14 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
         peers.extend(contradictions.borrow().keys());
         peers.remove(&shared.me);
         let answers = join_all(peers.iter().map(|peer| group.guard.compare(*peer))).await;
-        let agreeing = peers
-            .iter()
-            .zip(answers)
-            .filter(|(_, answer)| answer.is_ok());
-        let agreeing = BTreeSet::from_iter(
-            agreeing
-                .map(|(peer, _)| peer.get())
-                .chain([shared.me.get()]),
-        );
+        let (mut agreeing, mut is_outrun) = (BTreeSet::from([shared.me.get()]), false);
+        for (peer, answer) in peers.iter().zip(answers) {
+            match answer {
+                Ok(history) if group.guard.is_outrun_by(&history) => is_outrun = true,
+                Ok(_) => drop(agreeing.insert(peer.get())),
+                Err(_) => {}
+            }
+        }
 
         let against = contradictions.borrow_and_update().clone();
         let opponents = BTreeSet::from_iter(against.keys().map(|node| node.get()));
@@ -63,7 +68,10 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
             group.is_trusted.store(false, Ordering::Relaxed);
             return fence(&shared, group.id, &against).await;
         }
-        let is_trusted = against.is_empty() || is_majority(&voters, &agreeing);
+        // A log that cannot be compared may be of another history, until the leader has brought it up to date.
+        let has_waited = opened.elapsed() >= CONFIRMATION_TIMEOUT;
+        let is_unopposed = against.is_empty() && (group.may_serve() || has_waited && !is_outrun);
+        let is_trusted = is_unopposed || is_majority(&voters, &agreeing);
         group.is_trusted.store(is_trusted, Ordering::Relaxed);
         for (peer, index) in against.iter().filter(|(peer, _)| reported.insert(**peer)) {
             let name = shared.meta_state().group_name(group.id);
@@ -73,10 +81,12 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
         group
             .guard
             .forget(|peer| !shared.network.is_up(peer) && is_trusted);
-        if against.is_empty() {
+        if against.is_empty() && is_trusted {
             let _ = contradictions.wait_for(|all| !all.is_empty()).await;
-        } else {
+        } else if has_waited {
             tokio::time::sleep(RECHECK_INTERVAL).await;
+        } else {
+            tokio::time::sleep(CONFIRMATION_RETRY_INTERVAL).await;
         }
     }
 }

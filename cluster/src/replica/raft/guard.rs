@@ -113,6 +113,11 @@ impl HistoryGuard {
         })
     }
 
+    /// Whether a peer has purged all entries with which this log could be compared.
+    pub(crate) fn is_outrun_by(&self, history: &History) -> bool {
+        history.has_outrun(&self.log)
+    }
+
     /// Lets the leader of `term` replicate to a peer.
     pub(crate) async fn admit_follower(
         self: &Arc<Self>,

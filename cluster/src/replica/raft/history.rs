@@ -27,6 +27,8 @@ pub(crate) struct History {
     term: u64,
     /// The leader that it knows to be elected in that term.
     leader: Option<u64>,
+    /// The index of its last purged entry.
+    purged: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -69,7 +71,15 @@ impl History {
             marks,
             term,
             leader,
+            purged: log.purged()?.map(|id| id.index),
         })
+    }
+
+    /// Whether this history is longer than the log, and has purged every entry with which the log could be compared.
+    pub(crate) fn has_outrun(&self, log: &LogStore) -> bool {
+        let last = log.last_index().unwrap_or(0);
+        self.purged.is_some_and(|purged| purged >= last)
+            && self.marks.iter().any(|mark| mark.at.index > last)
     }
 
     /// The index of an entry at which this history and the log cannot both be right. There is never one unless a voter
@@ -263,6 +273,17 @@ mod tests {
         purged.purge(log_id(2, 4)).await.unwrap();
         assert!(contradict(&purged, &logs.of("1 1a 1c 1d 1e |").await));
         assert!(!contradict(&purged, &logs.of("1 1a | 1c 1d 1e").await));
+    }
+
+    #[tokio::test]
+    async fn a_log_that_ends_within_what_a_peer_has_purged_cannot_be_compared() {
+        let mut logs = Logs::new();
+        let mut peer = logs.of("1 1a 1b 1c |").await;
+        peer.purge(log_id(1, 3)).await.unwrap();
+        let history = History::of(&peer).unwrap();
+        assert!(history.has_outrun(&logs.of("1 1x |").await));
+        assert!(history.has_outrun(&logs.of("1 1x 1y |").await));
+        assert!(!history.has_outrun(&logs.of("1 1a 1b 1c |").await));
     }
 
     #[tokio::test]
