@@ -142,11 +142,21 @@ impl Hub {
     /// # Errors
     /// [`CallError`] when the peer cannot be reached.
     pub async fn open(&self, to: NodeId, header: Bytes) -> Result<Stream, CallError> {
+        self.open_on(to, Lane::Control, header).await
+    }
+
+    /// As [`Hub::open`], on a lane of the caller's choice. Large transfers must stay off that of Raft.
+    ///
+    /// # Errors
+    /// [`CallError`] when the peer cannot be reached.
+    pub async fn open_on(
+        &self,
+        to: NodeId,
+        lane: Lane,
+        header: Bytes,
+    ) -> Result<Stream, CallError> {
         let (kind, header) = self.envelope(message_kinds::SERVICE_STREAM, header);
-        self.shared()
-            .network
-            .open(to, Lane::Control, kind, header)
-            .await
+        self.shared().network.open(to, lane, kind, header).await
     }
 
     /// Whether the hub was deleted.

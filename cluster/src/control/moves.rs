@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_engine::GroupId;
-use roost_model::{Level, NodeId, UnitId};
+use roost_model::{Level, NodeId, PartitionId, UnitId};
 
 pub use self::progress::MoveProgress;
 use crate::control::hub_admin::HubAdminError;
@@ -167,6 +167,13 @@ async fn advance(shared: &Shared) {
     if !is_done {
         return;
     }
+    if let Some(reason) = describe_incomplete(shared, &meta, moving).await {
+        return tracing::debug!(
+            hub = meta.hub_label(moving.unit),
+            reason,
+            "the move waits for files"
+        );
+    }
     let (id, phase) = (moving.id, moving.phase);
     let ended = shared.propose_meta(MetaCommand::Placement(PlacementCommand::EndPhase {
         id,
@@ -180,6 +187,19 @@ async fn advance(shared: &Shared) {
         };
         tracing::info!(hub = meta.hub_label(moving.unit), "{step}");
     }
+}
+
+/// What the nodes that the hub moves to lack beside the log.
+async fn describe_incomplete(shared: &Shared, meta: &MetaState, moving: &Move) -> Option<String> {
+    let nodes = match moving.phase {
+        MovePhase::Copying => &moving.learners,
+        MovePhase::Switching => &meta.units.get(&moving.unit)?.placement,
+        MovePhase::Addresses => return None,
+    };
+    let partitions = (0..).map(PartitionId).zip(nodes);
+    let replicas = partitions.flat_map(|(id, nodes)| nodes.iter().map(move |node| (id, *node)));
+    let service = shared.unit(moving.unit)?.service()?;
+    service.describe_incomplete(replicas.collect()).await
 }
 
 #[cfg(test)]

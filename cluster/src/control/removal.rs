@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
-use roost_model::{NodeId, codec};
+use roost_model::{NodeId, PartitionId, codec};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::control::membership;
@@ -75,6 +75,11 @@ pub enum RemovalError {
         hub: String,
         down: String,
     },
+    /// The node may have the last copy of files.
+    #[error(
+        "{0}, which the node that is to go may have: try again when `roost files status` shows all replicas complete"
+    )]
+    FilesIncomplete(String),
 }
 
 /// A leader's report on its group.
@@ -108,7 +113,8 @@ impl Cluster {
             let may_pass = match &error {
                 RemovalError::NeedsIt { .. }
                 | RemovalError::NoLeader(_)
-                | RemovalError::NoQuorum { .. } => true,
+                | RemovalError::NoQuorum { .. }
+                | RemovalError::FilesIncomplete(_) => true,
                 RemovalError::Rejected(rejection) => *rejection == MetaRejection::AnotherRemoval,
                 RemovalError::Unavailable(_) => false,
             };
@@ -133,6 +139,7 @@ impl Shared {
             let led = led.into_iter().flat_map(|(_, led)| led);
             let led = led.map(|led| (led.group, led)).collect();
             check_dispensable(node, &staying, &meta, &led, &reports)?;
+            self.check_files(node, &meta).await?;
         }
         let command = MetaCommand::Remove { node, after };
         match self.propose_meta(command).await {
@@ -140,6 +147,25 @@ impl Shared {
             Ok(_) => Ok(()),
             Err(unavailable) => Err(RemovalError::Unavailable(unavailable)),
         }
+    }
+
+    /// The bytes of files are not in the log. A node that is down has nothing to give, and holds up nothing.
+    async fn check_files(&self, node: NodeId, meta: &MetaState) -> Result<(), RemovalError> {
+        for (id, unit) in meta.units.iter().filter(|_| self.reaches(node)) {
+            let partitions = (0..).map(PartitionId).zip(&unit.placement);
+            let replicas =
+                partitions.flat_map(|(id, nodes)| nodes.iter().map(move |node| (id, *node)));
+            let staying = replicas
+                .filter(|(_, other)| *other != node && self.reaches(*other))
+                .collect();
+            let service = self.unit(*id).and_then(|unit| unit.service());
+            if let Some(service) = service
+                && let Some(reason) = service.describe_incomplete(staying).await
+            {
+                return Err(RemovalError::FilesIncomplete(reason));
+            }
+        }
+        Ok(())
     }
 
     /// The nodes' reports on the groups that they lead; empty for a node that does not answer.

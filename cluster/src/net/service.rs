@@ -1,7 +1,8 @@
 //! The seam to the layer above: its messages travel over the same links as Raft's.
 
 use bytes::Bytes;
-use roost_model::NodeId;
+use futures::future::BoxFuture;
+use roost_model::{NodeId, PartitionId};
 
 use crate::net::rpc::{Refused, Stream};
 
@@ -16,4 +17,13 @@ pub trait Service: Send + Sync + 'static {
 
     /// A stream that the peer has opened. Must not block either.
     fn stream(&self, from: NodeId, header: Bytes, stream: Stream);
+
+    /// Says what one of these replicas lacks of the data that the layer above keeps outside the log; none if they have
+    /// all that can be had. A move, and the removal of a running node, wait for that.
+    fn describe_incomplete(
+        &self,
+        _replicas: Vec<(PartitionId, NodeId)>,
+    ) -> BoxFuture<'static, Option<String>> {
+        Box::pin(async { None })
+    }
 }

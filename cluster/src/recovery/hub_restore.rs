@@ -63,6 +63,11 @@ impl HubRestore {
         })
     }
 
+    /// The number that the hub gets.
+    pub fn unit(&self) -> UnitId {
+        self.unit
+    }
+
     /// Blocks on the disk.
     ///
     /// # Errors

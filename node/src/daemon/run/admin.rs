@@ -147,6 +147,7 @@ impl Admin for NodeAdmin {
                     RemovalError::Unavailable(_) => AdminError::Unavailable(error.to_string()),
                     RemovalError::NeedsIt { .. }
                     | RemovalError::NoLeader(_)
+                    | RemovalError::FilesIncomplete(_)
                     | RemovalError::NoQuorum { .. } => AdminError::Conflict(error.to_string()),
                 }
             })
