@@ -5,6 +5,7 @@ mod configuration;
 mod documents;
 mod events;
 mod export;
+mod files;
 mod groups;
 mod import;
 mod method;
@@ -32,6 +33,7 @@ use crate::wire::request::Request;
 
 pub use crate::wire::error::HubError;
 pub use crate::wire::events::{Checkpoint, PartitionInfo, ReadFrom};
+pub use crate::wire::files::MissingFiles;
 pub use crate::wire::queue::{
     EnqueuedMessage, HoldTime, MessageDraft, ReceivedFeedback, ReceivedMessage,
 };
@@ -44,6 +46,10 @@ pub use crate::wire::trouble::{Trouble, TroubleKind};
 pub use crate::wire::twin::TwinChange;
 pub use events::{EventPage, StoredEvent};
 pub use export::{ExportedIdentity, Exporter};
+pub use files::{
+    FileBody, FileError, FileReplicaStatus, FileStatus, OpenUpload, ReceivedFileNotification,
+    StartedUpload,
+};
 pub use import::{FailureHook, ImportFailure, ImportProgress, Importer};
 pub use method::{MethodAnswer, MethodCall};
 pub use policies::PolicyDraft;

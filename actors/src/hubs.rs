@@ -11,9 +11,11 @@ use roost_model::{ErrorCode, UnitId};
 use tokio::runtime::Handle;
 
 use crate::node::NodeResources;
+use crate::node::files::FileStorage;
 use crate::node::metrics::Gauges;
 use crate::node::sink::Connector;
 use crate::node::timings::Timings;
+use crate::replica::erase_deleted_hubs;
 use crate::system::ActorSystem;
 use crate::wire::session::CloseReason;
 
@@ -44,7 +46,20 @@ impl Hubs {
         timings: Timings,
         connector: Option<Arc<dyn Connector>>,
     ) -> Hubs {
-        let node = Arc::new(NodeResources::new(connector));
+        Hubs::start_with_files(cluster, timings, connector, None)
+    }
+
+    /// As [`Hubs::start`], for a node that stores files if it is given `files`.
+    pub fn start_with_files(
+        cluster: Cluster,
+        timings: Timings,
+        connector: Option<Arc<dyn Connector>>,
+        files: Option<FileStorage>,
+    ) -> Hubs {
+        if let Some(files) = &files {
+            tokio::spawn(erase_deleted_hubs(cluster.clone(), files.dir.clone()));
+        }
+        let node = Arc::new(NodeResources::new(connector, files));
         let first = ActorSystem::for_hub(cluster.first_hub(), timings.clone(), Arc::clone(&node));
         let inner = Arc::new(Inner {
             runtime: Handle::current(),

@@ -11,6 +11,7 @@ mod admission;
 pub(crate) mod device;
 mod duties;
 mod events;
+mod files;
 mod identity_quota;
 mod method;
 pub(crate) mod partition;
@@ -70,6 +71,7 @@ struct TermState {
     leases: TermLeases,
     indexing: Indexing,
     lanes: LaneTable,
+    copy_failure: files::CopyFailure,
 }
 
 /// Serves a request that passes no actor.
@@ -86,6 +88,7 @@ impl Leadership {
             leases: TermLeases::new(&context, term),
             indexing: Indexing::default(),
             lanes: LaneTable::default(),
+            copy_failure: Default::default(),
         });
         Leadership {
             context,

@@ -6,14 +6,15 @@
 //!        └── link ── frames ──►  proposer ──► log
 //! ```
 //!
-//! The crate has six rooms, and imports point one way: `edge`, `leader`, `client` → `ask` → `node`
-//! → `wire`. The first three never import each other. `system` starts them for one hub, and
+//! The crate has seven rooms, and imports point one way: `edge`, `leader`, `replica`, `client` → `ask`
+//! → `node` → `wire`. The first four never import each other. `system` starts them for one hub, and
 //! [`Hubs`] does so for each.
 //!
 //! | room | content |
 //! |---|---|
 //! | `edge` | the device side, at the node that holds the socket |
 //! | `leader` | a partition's leader: actors, proposals, duties |
+//! | `replica` | the files of every replica: repair and garbage collection |
 //! | `client` | the service side, at any node |
 //! | `ask` | sends a request to a node or to a leader |
 //! | `node` | a node's state for one hub |
@@ -37,12 +38,14 @@ mod hubs;
 mod leader;
 mod node;
 mod released;
+mod replica;
 mod system;
 mod wire;
 
 pub use client::*;
 pub use edge::*;
 pub use hubs::Hubs;
+pub use node::files::FileStorage;
 pub use node::settings::Settings;
 pub use node::timings::Timings;
 pub use node::{auth, describe, sink};

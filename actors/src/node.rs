@@ -4,6 +4,7 @@ pub mod auth;
 pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod export;
+pub(crate) mod files;
 pub(crate) mod identity_quota;
 pub(crate) mod link;
 pub(crate) mod method;
@@ -21,6 +22,7 @@ pub(crate) mod timings;
 pub(crate) mod trouble;
 pub(crate) mod twin;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
@@ -37,6 +39,7 @@ use crate::wire::queue::ReceivedMessage;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{AtNode, Request};
 use drain::DrainPacer;
+use files::{FileStorage, Files};
 use identity_quota::IdentityCounts;
 use link::LinkHandle;
 use method::{Invocations, MethodRequest};
@@ -76,6 +79,7 @@ pub(crate) struct Context {
     pub(crate) index_reports: IndexUseReports,
     pub(crate) identity_counts: IdentityCounts,
     pub(crate) troubles: Troubles,
+    pub(crate) files: Files,
 }
 
 /// The resources that all hubs of a node share.
@@ -88,10 +92,15 @@ pub(crate) struct NodeResources {
     pub(crate) sessions: AtomicUsize,
     /// Without one, routes are refused.
     pub(crate) connector: Option<Arc<dyn Connector>>,
+    /// Without it, uploads are refused.
+    pub(crate) file_storage: Option<FileStorage>,
 }
 
 impl NodeResources {
-    pub(crate) fn new(connector: Option<Arc<dyn Connector>>) -> NodeResources {
+    pub(crate) fn new(
+        connector: Option<Arc<dyn Connector>>,
+        file_storage: Option<FileStorage>,
+    ) -> NodeResources {
         // Two at least, so that a long query leaves room for another.
         let processors = std::thread::available_parallelism().map_or(2, |count| count.get().max(2));
         NodeResources {
@@ -99,6 +108,7 @@ impl NodeResources {
             drain: DrainPacer::default(),
             sessions: AtomicUsize::new(0),
             connector,
+            file_storage,
         }
     }
 }
@@ -135,6 +145,7 @@ pub fn describe() {
     metrics::describe_metrics();
     method::describe_metrics();
     routing::describe_metrics();
+    files::describe_metrics();
 }
 
 impl Context {
@@ -149,6 +160,7 @@ impl Context {
         let first_number = cluster.incarnation().get() << 40;
         Context {
             meta: cluster.meta(),
+            files: Files::open(&hub, node.file_storage.as_ref()),
             runtime: tokio::runtime::Handle::current(),
             cluster,
             hub,
@@ -172,6 +184,15 @@ impl Context {
     /// All nodes of the cluster, this one included.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.meta.borrow().nodes.keys().copied().collect()
+    }
+
+    /// Where nodes listen, floating IPs included, each as `host:port`.
+    pub(crate) fn node_addresses(&self) -> Vec<String> {
+        let meta = self.meta.borrow();
+        let floating = meta.addresses.keys();
+        let floating = floating.map(|address| SocketAddr::new(*address, 0).to_string());
+        let own = meta.nodes.values().map(|node| node.address.clone());
+        own.chain(floating).collect()
     }
 
     /// Whether a node is this one, or has a link to it.

@@ -14,6 +14,7 @@ use crate::node::metrics::Gauges;
 use crate::node::session::table::Sessions;
 use crate::node::timings::Timings;
 use crate::node::{Context, NodeResources};
+use crate::replica::maintain_files;
 use crate::wire::session::CloseReason;
 use dispatch::{Dispatcher, NodeService};
 
@@ -36,6 +37,7 @@ impl ActorSystem {
         }));
         context.spawn(Arc::clone(&led).follow_replicas(Arc::clone(&context)));
         context.spawn(renew_leases(Arc::clone(&context)));
+        context.spawn(maintain_files(Arc::clone(&context)));
         ActorSystem { context, led }
     }
 

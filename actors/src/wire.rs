@@ -16,6 +16,7 @@ pub(crate) mod encoding;
 pub(crate) mod error;
 pub(crate) mod events;
 pub(crate) mod export;
+pub(crate) mod files;
 pub(crate) mod method;
 pub(crate) mod query;
 pub(crate) mod queue;
@@ -31,9 +32,10 @@ pub(crate) mod telemetry;
 pub(crate) mod trouble;
 pub(crate) mod twin;
 
+use roost_model::file::{StoredFile, UploadId};
 use roost_model::routing::SetAside;
 use roost_model::{FeedbackBatch, LockToken, SymmetricKeys};
-use roost_partition::{DeadLetterView, WaitingMessage};
+use roost_partition::{DeadLetterView, FileOutcome, WaitingMessage};
 
 use error::{ItemFailure, Refused};
 use request::Retry::{Always, If, IfNotStarted};
@@ -120,6 +122,16 @@ request::requests! {
         SkipEvent [25, 0] -> [0] (), AtLeader, Always, 6;
         ListLaneDeadLetters [25, 1] -> [0] Vec<SetAside>, AtLeader, Always, 6;
         ResendLaneDeadLetters [25, 2] -> [0] bool, AtLeader, Always, 6;
+    }
+    files {
+        ChangeFiles [27, 0] -> [0] FileOutcome, AtLeader, If(Self::is_idempotent), 6;
+        ReadUpload [27, 1] -> [0] Option<files::UploadView>, AtLeader, Always, 6;
+        FilterOpenUploads [27, 2] -> [0] Vec<UploadId>, AtLeader, Always, 6;
+        ReadFile [27, 3] -> [0] Option<StoredFile>, AtLeader, Always, 6;
+        ListFiles [27, 4] -> [0] Vec<StoredFile>, AtLeader, Always, 6;
+        ReadFileUsage [27, 5] -> [0] files::FileUsage, AtLeader, Always, 6;
+        CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
+        HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
     }
     trouble {
         ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always, 2;

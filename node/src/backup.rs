@@ -9,6 +9,7 @@
 
 mod contents;
 mod encryption;
+mod file_restore;
 mod frames;
 mod input;
 mod output;
@@ -16,6 +17,7 @@ mod restoring;
 
 pub(crate) use contents::{Backup, Contents, Found};
 pub(crate) use encryption::{Recipient, generate_key};
+pub(crate) use file_restore::FileRestore;
 pub(crate) use frames::{Frame, Kind};
 pub(crate) use input::{InputArgs, is_backup, read_frames};
 pub(crate) use output::Output;

@@ -93,7 +93,14 @@ impl HubClient {
 
     fn check_endpoints(&self, document: &Routing) -> Result<(), InvalidRouting> {
         document.endpoints.iter().try_for_each(|(kind, endpoint)| {
+            let is_own = endpoint
+                .url
+                .as_deref()
+                .is_some_and(|url| url.starts_with("hub:"));
             let checked = match &self.context.node.connector {
+                _ if is_own && !self.context.has_file_level() => {
+                    Err("hub:// needs all nodes upgraded: run `roost cluster upgrade`".to_owned())
+                }
                 Some(connector) => connector.check(kind, endpoint),
                 None => Err("this node delivers no routes".to_owned()),
             };

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 
-use super::{Leadership, events, partition, query, queue, readers, revocation, routing};
+use super::{Leadership, events, files, partition, query, queue, readers, revocation, routing};
 
 /// The function is called before the term's first request is served, so it can subscribe to events
 /// without a gap. Its future is dropped, wherever it waits, when the term ends.
@@ -19,6 +19,8 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(query::indexing::build_indexes(leader)),
     |leader| Box::pin(routing::run_lanes(leader)),
     |leader| Box::pin(routing::save_lanes(leader)),
+    |leader| Box::pin(files::sweep::sweep_files(leader)),
+    |leader| Box::pin(files::copy::copy_files(leader)),
 ];
 
 /// The duties of one term, not yet running.

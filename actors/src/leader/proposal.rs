@@ -4,11 +4,12 @@ use roost_model::queue::Fate;
 use roost_model::{FeedbackBatch, IdentityRecord, LockToken};
 use roost_partition::{
     Attach, BuildIndex, Command, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
-    DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EnqueueMessage, Enqueued, IndexStep,
-    LockFeedback, LockMessages, Locked, Outcome, PurgeQueue, Purged, QueueOutcome, RegenerateKeys,
-    Rejection, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters,
-    SetCheckpoint, SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept,
-    TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
+    DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EnqueueMessage, Enqueued, FileCommand,
+    FileOutcome, IndexStep, LockFeedback, LockMessages, Locked, Outcome, PurgeQueue, Purged,
+    QueueOutcome, RegenerateKeys, Rejection, Renew, Renewed, ReportTwin, ResubmitDeadLetter,
+    SaveLane, SaveLaneDeadLetters, SetCheckpoint, SettleFeedback, SettleMessage, Subscribe,
+    Subscribed, SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin,
+    Updated,
 };
 
 use super::Leadership;
@@ -51,6 +52,7 @@ proposals! {
     SaveLane -> (), Outcome::LaneSaved => ();
     SaveLaneDeadLetters -> (), Outcome::LaneSaved => ();
     DeleteLane -> (), Outcome::LaneSaved => ();
+    FileCommand -> FileOutcome, Outcome::File(it) => it;
     TrimEvents -> Trimmed, Outcome::Trimmed(it) => it;
     UpdateTwin -> Box<TwinUpdated>, Outcome::TwinUpdated(it) => it;
     ReportTwin -> u64, Outcome::TwinReported(it) => it;

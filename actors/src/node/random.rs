@@ -19,6 +19,15 @@ pub(crate) fn draw() -> Result<u64, Refused> {
     Ok(u64::from_ne_bytes(bytes))
 }
 
+/// Sixteen random bytes, for an id or a secret.
+///
+/// # Errors
+/// 500001 when the system has none to give.
+pub(crate) fn sixteen_bytes() -> Result<[u8; 16], Refused> {
+    let mut bytes = [0; 16];
+    fill(&mut bytes).map(|()| bytes)
+}
+
 /// Two new keys.
 ///
 /// # Errors

@@ -1,10 +1,14 @@
 //! The joint between a leader's lanes and the systems that routes lead to.
 
 use std::fmt::Debug;
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage};
 use roost_model::{HubName, PartitionId, Timestamp};
 
@@ -27,6 +31,36 @@ pub trait Connector: Debug + Send + Sync {
     ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
         self.connect(to)
     }
+
+    /// Opens an endpoint's object store, for the hub's files.
+    fn open_object_store<'a>(
+        &'a self,
+        _to: &'a Destination,
+        _confinement: Option<&'a Confinement>,
+    ) -> BoxFuture<'a, Result<Arc<dyn ObjectStore>, Failure>> {
+        let unknown = Failure::new(FailureKind::NotFound, "this node reaches no object stores");
+        Box::pin(async { Err(unknown) })
+    }
+}
+
+/// A bucket or container. Every request has a timeout, and no failure shows a secret.
+pub trait ObjectStore: Debug + Send + Sync {
+    /// Writes an object whole or not at all. False if the key is taken: no object is ever replaced.
+    ///
+    /// `is_unique` says that only these bytes are ever given this key.
+    fn create<'a>(
+        &'a self,
+        key: &'a str,
+        is_unique: bool,
+        body: BoxStream<'static, io::Result<Bytes>>,
+    ) -> BoxFuture<'a, Result<bool, Failure>>;
+
+    /// The first bytes of a range that is not empty.
+    fn read<'a>(&'a self, key: &'a str, range: Range<u64>)
+    -> BoxFuture<'a, Result<Bytes, Failure>>;
+
+    /// The URL of an object, without credentials.
+    fn url(&self, key: &str) -> String;
 }
 
 /// Keeps a hub whose owner need not be the operator away from the nodes and from other hubs' folders.

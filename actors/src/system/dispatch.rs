@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use roost_cluster::rpc::Stream;
 use roost_cluster::{Reply, Service};
 use roost_model::{NodeId, PartitionId};
@@ -14,7 +15,9 @@ use crate::leader::telemetry::serve_append_stream;
 use crate::leader::term::LedPartitions;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::export::serve_export;
+use crate::node::files::serve_stream;
 use crate::node::{Context, Dispatch, ServeAtNode};
+use crate::replica::describe_incomplete;
 use crate::wire::Call;
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
@@ -50,7 +53,7 @@ impl Service for NodeService {
         }
     }
 
-    fn stream(&self, _from: NodeId, header: Bytes, stream: Stream) {
+    fn stream(&self, from: NodeId, header: Bytes, stream: Stream) {
         let (Some(context), Some((partition, purpose))) =
             (self.context.upgrade(), StreamPurpose::from_header(&header))
         else {
@@ -63,7 +66,16 @@ impl Service for NodeService {
             StreamPurpose::Export { after } => {
                 context.spawn(serve_export(Arc::clone(&context), partition, after, stream))
             }
+            StreamPurpose::Files => context.spawn(serve_stream(Arc::clone(&context), from, stream)),
         }
+    }
+
+    fn describe_incomplete(
+        &self,
+        replicas: Vec<(PartitionId, NodeId)>,
+    ) -> BoxFuture<'static, Option<String>> {
+        let context = self.context.upgrade();
+        Box::pin(async move { describe_incomplete(context?, replicas).await })
     }
 }
 

@@ -3,12 +3,14 @@
 //! ```text
 //! append: [partition u16]
 //! export: [partition u16][1][the identity after which to begin, as text; empty: at the first]
+//! files:  [0 u16][3]
 //! ```
 
 use bytes::Bytes;
 use roost_model::{Identity, PartitionId};
 
 const EXPORT: u8 = 1;
+const FILES: u8 = 3;
 
 /// Why a node opens a stream to a partition's leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +19,8 @@ pub(crate) enum StreamPurpose {
     Append,
     /// To read the registry.
     Export { after: Option<Identity> },
+    /// To write or read the bytes of a file, at any node.
+    Files,
 }
 
 impl StreamPurpose {
@@ -28,6 +32,7 @@ impl StreamPurpose {
                 header.extend_from_slice(after.to_string().as_bytes());
             }
         }
+        header.extend((*self == StreamPurpose::Files).then_some(FILES));
         header.into()
     }
 
@@ -40,6 +45,7 @@ impl StreamPurpose {
             [EXPORT, after @ ..] => StreamPurpose::Export {
                 after: Some(std::str::from_utf8(after).ok()?.parse().ok()?),
             },
+            [FILES] => StreamPurpose::Files,
             _ => return None,
         };
         Some((PartitionId(u16::from_le_bytes(*partition)), purpose))

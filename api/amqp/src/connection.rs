@@ -18,7 +18,6 @@ mod deliver;
 mod devices;
 mod done;
 mod feature;
-mod feedback;
 mod finish;
 mod hub;
 mod management;
@@ -28,6 +27,7 @@ mod receiving;
 mod renewal;
 mod revalidation;
 mod sending;
+mod service_queue;
 mod settling;
 
 use std::collections::HashMap;

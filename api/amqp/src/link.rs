@@ -1,9 +1,9 @@
 //! The links of a connection, one kind to a file.
 
 pub(crate) mod device;
-pub(crate) mod feedback;
 pub(crate) mod reader;
 pub(crate) mod replies;
+pub(crate) mod service_queue;
 
 use std::collections::VecDeque;
 
@@ -16,8 +16,8 @@ use crate::codec::Role;
 use crate::engine::{Outgoing, SessionId};
 use crate::grants::LinkGrant;
 use crate::metrics::Open;
-use feedback::FeedbackLink;
 use reader::Reader;
+use service_queue::{QueueLink, ServiceQueue};
 
 /// Messages of the client that the hub holds at most on one link.
 const MESSAGES: u32 = 256;
@@ -56,10 +56,8 @@ pub(crate) enum Kind {
     Device(Identity, DeviceNode, Role),
     /// Cloud-to-device messages from a back end, and how it writes ids, if it has said so.
     Commands(Option<Ids>),
-    /// Feedback about those messages.
-    Feedback(FeedbackLink),
-    /// Nothing comes here yet: devices cannot upload files.
-    FileNotifications,
+    /// Feedback about those messages, or file notifications.
+    ServiceQueue(QueueLink),
     /// Events.
     Events(Box<Reader>),
 }
@@ -100,7 +98,7 @@ impl Kind {
     pub(crate) fn heeds_outcomes(&self) -> bool {
         matches!(
             self,
-            Kind::Device(_, DeviceNode::DeviceBound, _) | Kind::Feedback(_)
+            Kind::Device(_, DeviceNode::DeviceBound, _) | Kind::ServiceQueue(_)
         )
     }
 
@@ -113,8 +111,10 @@ impl Kind {
             }
             Kind::Device(_, node, _) => node.spec().label,
             Kind::Commands(_) => "commands",
-            Kind::Feedback(_) => "feedback",
-            Kind::FileNotifications => "file-notifications",
+            Kind::ServiceQueue(link) => match link.queue {
+                ServiceQueue::Feedback => "feedback",
+                ServiceQueue::FileNotifications => "file-notifications",
+            },
             Kind::Events(_) => "events",
         }
     }

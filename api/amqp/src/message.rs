@@ -13,12 +13,12 @@ mod command;
 mod content;
 mod devicebound;
 mod event;
-mod feedback;
 mod sections;
+mod service_queue;
 
 pub(crate) use batch::unfold;
 pub(crate) use command::{Addressed, command};
 pub(crate) use content::text;
 pub(crate) use devicebound::devicebound;
 pub(crate) use event::{ReaderInfo, event, last_sequence, reader_info};
-pub(crate) use feedback::feedback;
+pub(crate) use service_queue::{feedback, file_notification};

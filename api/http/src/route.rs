@@ -223,6 +223,8 @@ routes! {
         ["firstLine"],
     GET    "/admin/backup/hub"                         Owner          => backup::hub,
     GET    "/admin/backup/record"                      Owner          => backup::record,
+    POST   "/admin/backup/hold"                        Owner          => backup::hold,
+    GET    "/admin/backup/partitions/{p}/files"        Owner          => backup::files,
     GET    "/admin/backup/partitions/{p}/rows"         Owner          => backup::rows,
     GET    "/admin/backup/partitions/{p}/events"       Owner          => backup::events
         ["from" "to"],

@@ -1,18 +1,23 @@
-//! One file in an object store or a folder, streamed in parts and visible only when it is whole.
+//! One file in an object store, a folder or the hub's own store, streamed in parts and visible only when it is whole.
 //!
 //! No file is ever replaced. If the name is taken, the file that has it either begins with all of these bytes, and
 //! nothing is left to do, or this one is written again under a name with the digest of its content.
 
 mod avro;
+mod bucket;
 mod client;
 mod content;
 mod folder;
 mod object;
+mod own;
 mod store;
 mod turns;
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
-use roost_actors::sink::{Confinement, Destination, Sink, Verdict};
+use roost_actors::HubClient;
+use roost_actors::sink::{Confinement, Destination, ObjectStore, Sink, Verdict};
 use roost_model::Timestamp;
 use roost_model::routing::{Encoding, Endpoint, Failure, FailureKind, FileSettings, RoutedMessage};
 use tokio::task::spawn_blocking;
@@ -24,6 +29,7 @@ use crate::invalid::InvalidSetting;
 use content::{Content, Encoder};
 use folder::StagedFile;
 use object::Upload;
+use own::OwnFile;
 use store::{Location, Store};
 
 pub(crate) struct Settings {
@@ -42,6 +48,7 @@ struct File {
 enum Writer {
     Folder(StagedFile),
     Object(Upload),
+    Own(OwnFile),
 }
 
 impl Settings {
@@ -55,18 +62,41 @@ impl Settings {
         })
     }
 
+    /// The store as the place to which devices' uploads are copied; none unless it is an object store.
+    pub(crate) fn open_bucket(
+        self,
+        endpoint: &Endpoint,
+        dialer: &Dialer,
+    ) -> Option<Result<Arc<dyn ObjectStore>, Failure>> {
+        let Store::Remote(remote) = self.location.store else {
+            return None;
+        };
+        Some(remote.open(dialer).map(|store| {
+            Arc::new(bucket::Bucket {
+                store,
+                prefix: self.location.prefix,
+                endpoint: endpoint.clone(),
+            }) as _
+        }))
+    }
+
     pub(crate) async fn create(
         self,
         to: &Destination,
         dialer: &Dialer,
         confinement: Option<&Confinement>,
+        hub: Option<HubClient>,
     ) -> Result<Box<dyn Sink>, Failure> {
         let path = self.location.prefix + &to.file_name;
         let writer = match self.location.store {
             Store::Folder(root) => Writer::Folder(
                 StagedFile::create(root, to.hub.to_string(), path, confinement.cloned()).await?,
             ),
-            Store::Remote(remote) => Writer::Object(remote.upload(dialer, &path)?),
+            Store::Remote(remote) => Writer::Object(remote.open(dialer)?.upload(&path)?),
+            Store::Own => {
+                let absent = || Failure::new(FailureKind::InternalError, "the hub is starting");
+                Writer::Own(OwnFile::create(hub.ok_or_else(absent)?, &path)?)
+            }
         };
         Ok(Box::new(File {
             name: to.file_name.clone(),
@@ -93,6 +123,7 @@ impl File {
         match &mut self.writer {
             Writer::Folder(file) => file.write(bytes).await?,
             Writer::Object(upload) => upload.write(&bytes).await?,
+            Writer::Own(file) => file.write(bytes).await,
         }
         Ok(self.encoder.insert(encoder).content())
     }
@@ -105,6 +136,9 @@ impl File {
         let is_stored = match &mut self.writer {
             Writer::Folder(file) => {
                 file.publish().await? || file.existing_begins_with(content).await?
+            }
+            Writer::Own(file) => {
+                file.publish().await? || file.existing_begins_with(&content).await?
             }
             Writer::Object(upload) => {
                 upload.publish(is_named_by_content).await?

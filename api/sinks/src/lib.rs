@@ -36,9 +36,12 @@ mod template;
 mod tls;
 mod webhook;
 
+use std::sync::{Arc, OnceLock};
+
 use futures::future::BoxFuture;
-use roost_actors::sink::{Confinement, Connector, Destination, Sink};
-use roost_model::routing::{Endpoint, EndpointKind, Failure};
+use roost_actors::Hubs;
+use roost_actors::sink::{Confinement, Connector, Destination, ObjectStore, Sink};
+use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 
 pub use config::RoutingConfig;
 use dial::Dialer;
@@ -48,6 +51,8 @@ use invalid::InvalidSetting;
 #[derive(Debug)]
 pub struct Sinks {
     config: RoutingConfig,
+    /// For endpoints that write to their hub's own files.
+    hubs: OnceLock<Hubs>,
 }
 
 /// An endpoint, parsed for its protocol.
@@ -64,7 +69,15 @@ enum Settings {
 
 impl Sinks {
     pub fn new(config: RoutingConfig) -> Self {
-        Self { config }
+        Self {
+            config,
+            hubs: OnceLock::new(),
+        }
+    }
+
+    /// Lets `hub://` endpoints write to the files of their hubs. Call it once the hubs have started.
+    pub fn attach(&self, hubs: &Hubs) {
+        self.hubs.get_or_init(|| hubs.clone());
     }
 
     fn parse(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<Settings, InvalidSetting> {
@@ -96,7 +109,10 @@ impl Sinks {
             Settings::Webhook(settings) => return settings.connect(to, dialer),
             Settings::Influxdb(settings) => return settings.connect(dialer),
             Settings::Kafka(settings) => Box::pin(settings.connect(to, dialer)),
-            Settings::Files(settings) => Box::pin(settings.create(to, dialer, confinement)),
+            Settings::Files(settings) => {
+                let hub = self.hubs.get().and_then(|hubs| hubs.named(to.hub.as_str()));
+                Box::pin(settings.create(to, dialer, confinement, hub.map(|system| system.hub())))
+            }
             Settings::Postgresql(settings) => Box::pin(settings.connect(to, dialer)),
             Settings::Mqtt(settings) => Box::pin(settings.connect(to, dialer)),
             Settings::Amqp(settings) => Box::pin(settings.connect(to, dialer)),
@@ -122,6 +138,25 @@ impl Connector for Sinks {
         confinement: &'a Confinement,
     ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
         Box::pin(self.open(to, Some(confinement)))
+    }
+
+    fn open_object_store<'a>(
+        &'a self,
+        to: &'a Destination,
+        confinement: Option<&'a Confinement>,
+    ) -> BoxFuture<'a, Result<Arc<dyn ObjectStore>, Failure>> {
+        Box::pin(async move {
+            let dialer = Dialer::new(&self.config, confinement).await;
+            let opened = match self.parse(to.kind, &to.endpoint)? {
+                Settings::Files(settings) => settings.open_bucket(&to.endpoint, &dialer),
+                _ => None,
+            };
+            let reason = format!(
+                "the endpoint {} is no object store: expected s3://, gs:// or a storage container",
+                to.endpoint.name
+            );
+            opened.unwrap_or_else(|| Err(Failure::new(FailureKind::NotFound, reason)))
+        })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The order of the frames of a backup. Writing and reading check it in the same way.
 //!
 //! ```text
-//!  hub ─► rows of each partition ─► events of each partition ─► hub ─► end
+//!  hub ─► rows of each partition ─► files of each ─► events of each ─► hub ─► end
 //! ```
 //!
 //! The second record of the hub is the one that counts: a key that was replaced while the backup ran stays replaced.
@@ -9,7 +9,9 @@
 use std::fmt;
 
 use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
 use roost_cluster::{HubRecord, HubRecordReader};
+use roost_model::file::{FileContent, FilePiece};
 use roost_model::{CodecError, PartitionId, Timestamp};
 use roost_partition::{BackupCounts, BackupRow, PartitionBackup};
 
@@ -20,6 +22,10 @@ use super::frames::{Frame, Kind};
 pub(crate) struct Contents {
     backup: Option<Backup>,
     records: HubRecordReader,
+    /// The file whose pieces are coming.
+    file: Option<(PartitionId, FileContent)>,
+    /// Why the last file that no node could give is missing.
+    pub(crate) unreadable: Option<String>,
 }
 
 /// A backup without its rows. Shown, it is a summary of some lines.
@@ -40,6 +46,8 @@ pub(crate) enum Found {
     Rows(PartitionId, Vec<BackupRow>),
     /// Its rows so far do not count; they come again.
     Discard(PartitionId),
+    /// A piece of one of its files.
+    File(PartitionId, FilePiece),
 }
 
 // === impl Contents ===
@@ -54,6 +62,7 @@ impl Contents {
                 *self.partition(id)? = PartitionBackup::new(id);
                 return Ok(Some(Found::Discard(id)));
             }
+            Kind::Files => return self.add_file(id, frame.payload).map(Some),
             Kind::Rows => self.partition(id)?.read_rows(frame.payload),
             Kind::Events => self.partition(id)?.read_events(frame.payload),
         };
@@ -87,6 +96,22 @@ impl Contents {
                 .with_context(|| format!("partition {id}"))?;
         }
         Ok(backup)
+    }
+
+    fn add_file(&mut self, id: PartitionId, payload: Bytes) -> anyhow::Result<Found> {
+        let piece = FilePiece::decode(payload).context("a piece of a file is malformed")?;
+        let current = self.file.take().filter(|(partition, _)| *partition == id);
+        let files = self.partition(id)?.files_mut();
+        match (&piece, current) {
+            (FilePiece::Begin(content), _) if files.missing().contains(content) => {
+                self.file = Some((id, *content));
+            }
+            (FilePiece::Bytes(_), Some(_)) => self.file = current,
+            (FilePiece::End, Some((_, content))) => files.receive(&content),
+            (FilePiece::Unreadable(reason), Some(_)) => self.unreadable = Some(reason.clone()),
+            _ => bail!("partition {id} has bytes of a file that its rows do not name"),
+        }
+        Ok(Found::File(id, piece))
     }
 
     fn add_hub(&mut self, piece: &[u8]) -> anyhow::Result<Option<Found>> {
@@ -123,6 +148,16 @@ impl Contents {
 
 // === impl Backup ===
 
+impl Backup {
+    /// The numbers of files whose bytes it holds, and of those that it lacks.
+    pub(crate) fn count_files(&self) -> (u64, u64) {
+        let files = self.partitions.iter().map(PartitionBackup::files);
+        files.fold((0, 0), |(held, lacking), one| {
+            (held + one.received(), lacking + one.missing().len() as u64)
+        })
+    }
+}
+
 impl fmt::Display for Backup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut counts = BackupCounts::default();
@@ -149,7 +184,13 @@ impl fmt::Display for Backup {
             line(f, label, &value.to_string())?;
         }
         let hub = &self.hub;
+        let files = match self.count_files() {
+            (0, 0) => String::new(),
+            (held, 0) => held.to_string(),
+            (held, lacking) => format!("{held}; {lacking} more are left out"),
+        };
         let lists = [
+            ("files", files),
             ("aliases", listed(&settings.configuration.aliases)),
             ("home", listed(&hub.home)),
             ("addresses", listed(&hub.addresses)),

@@ -31,6 +31,8 @@ pub(crate) enum Kind {
     Events = 4,
     /// End marker, without payload.
     End = 5,
+    /// A [piece](roost_model::file::FilePiece) of one of a partition's files.
+    Files = 6,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -135,6 +137,7 @@ impl<R: Read> FrameReader<R> {
             Kind::Discard,
             Kind::Events,
             Kind::End,
+            Kind::Files,
         ];
         let kind = kinds.into_iter().find(|known| *known as u8 == kind);
         let kind = kind

@@ -1,14 +1,17 @@
 //! Asks a running hub for one part after the other.
 //!
-//! After a broken connection events go on where they stopped. The rows of a partition begin anew, since they must be
+//! After a broken connection events go on where they stopped, and so do files, each from its beginning. The rows of a partition begin anew, since they must be
 //! of one moment.
 
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Buf as _, Bytes, BytesMut};
 use reqwest::Response;
 use roost_cluster::rpc::MAX_PAYLOAD;
+use roost_model::file::FileContent;
 use roost_model::{ByteSize, PartitionId};
 use roost_partition::PartitionBackup;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -24,12 +27,18 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The burst with which a rate-limited backup may catch up after a delay.
 const MAX_BURST: Duration = Duration::from_millis(50);
+/// Their ids stand in the request's URL.
+const FILES_PER_REQUEST: usize = 64;
+/// Nodes free no file's bytes for this long after each renewal.
+const HOLD_DURATION: Duration = Duration::from_secs(90);
+const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
 const NO_PARTITION: PartitionId = PartitionId(0);
 
 /// The scope and the rate limit of a backup.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
     pub(crate) events: bool,
+    pub(crate) files: bool,
     /// Bytes a second, at most.
     pub(crate) rate: Option<ByteSize>,
 }
@@ -43,6 +52,8 @@ struct Fetch<'a> {
     due: Instant,
     bytes: u64,
     bar: Bar,
+    /// The files that are being asked for.
+    batch: Vec<FileContent>,
 }
 
 /// A part has ended before its last piece.
@@ -67,17 +78,16 @@ pub(crate) async fn fetch(
         due: Instant::now(),
         bytes: 0,
         bar: Bar::bytes(None),
+        batch: Vec::new(),
     };
     fetch.part(Kind::Hub, NO_PARTITION).await?;
     let partitions = (0..)
         .map(PartitionId)
         .take(fetch.contents.partitions().len());
-    for id in partitions.clone() {
-        fetch.bar.say(&format!("devices of partition {id}"));
-        fetch
-            .part(Kind::Rows, id)
-            .await
-            .with_context(|| format!("cannot back up partition {id}"))?;
+    if options.files {
+        with_files_held(client, Box::pin(fetch.rows_and_files(true))).await?;
+    } else {
+        fetch.rows_and_files(false).await?;
     }
     if options.events {
         let events: u64 = fetch
@@ -101,7 +111,68 @@ pub(crate) async fn fetch(
     Ok((backup, fetch.bytes))
 }
 
+/// Keeps the bytes of files that are deleted or replaced while `work` runs. A hub of an earlier release has no files,
+/// and refuses the hold.
+async fn with_files_held<T>(client: &ServiceClient, work: impl Future<Output = T>) -> T {
+    let id = rand::random::<u64>().to_string();
+    let hold = async |duration: Duration| {
+        let query = [
+            ("id", id.as_str()),
+            ("seconds", &duration.as_secs().to_string()),
+        ];
+        let request = client.upload(&["admin", "backup", "hold"], &query, Vec::new().into());
+        let _ = timeout(HOLD_RENEWAL_INTERVAL, request).await;
+    };
+    hold(HOLD_DURATION).await;
+    let mut work = std::pin::pin!(work);
+    loop {
+        let renew = async {
+            sleep(HOLD_RENEWAL_INTERVAL).await;
+            hold(HOLD_DURATION).await;
+        };
+        tokio::select! {
+            done = &mut work => {
+                hold(Duration::ZERO).await;
+                return done;
+            }
+            () = renew => {}
+        }
+    }
+}
+
 impl Fetch<'_> {
+    async fn rows_and_files(&mut self, with_files: bool) -> anyhow::Result<()> {
+        let partitions = (0..)
+            .map(PartitionId)
+            .take(self.contents.partitions().len());
+        for id in partitions.clone() {
+            self.bar.say(&format!("devices of partition {id}"));
+            let rows = self.part(Kind::Rows, id).await;
+            rows.with_context(|| format!("cannot back up partition {id}"))?;
+        }
+        for id in partitions.filter(|_| with_files) {
+            let wanted = Vec::from_iter(
+                self.contents
+                    .partition(id)?
+                    .files()
+                    .missing()
+                    .iter()
+                    .copied(),
+            );
+            for batch in wanted.chunks(FILES_PER_REQUEST) {
+                self.bar.say(&format!("files of partition {id}"));
+                self.batch = batch.to_vec();
+                let files = self.part(Kind::Files, id).await;
+                files.with_context(|| format!("cannot back up the files of partition {id}"))?;
+            }
+        }
+        if let Some(reason) = self.contents.unreadable.take() {
+            self.bar
+                .note(&format!("some files cannot be read: {reason}"));
+        }
+        Ok(())
+    }
+
     async fn part(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
         let mut failing_since = None;
         loop {
@@ -116,7 +187,7 @@ impl Fetch<'_> {
                 None => error.is::<BrokenOff>(),
             };
             let has_read = self.bytes > before;
-            if has_read && kind == Kind::Events {
+            if has_read && matches!(kind, Kind::Events | Kind::Files) {
                 failing_since = None;
             }
             if may_pass && failing_since.is_none() {
@@ -158,6 +229,18 @@ impl Fetch<'_> {
         let of_partition = |what| ["admin", "backup", "partitions", &number, what];
         Ok(match kind {
             Kind::Rows => self.client.download(&of_partition("rows"), &[]).await?,
+            Kind::Files => {
+                let missing = self.contents.partition(id)?.files().missing();
+                let wanted = self
+                    .batch
+                    .iter()
+                    .filter(|content| missing.contains(content));
+                let listed =
+                    URL_SAFE_NO_PAD.encode(Vec::from_iter(wanted.flat_map(FileContent::to_bytes)));
+                self.client
+                    .download(&of_partition("files"), &[("contents", &listed)])
+                    .await?
+            }
             Kind::Events => {
                 let missing = self.contents.partition(id)?.missing_events();
                 let (from, to) = (missing.start.to_string(), missing.end.to_string());

@@ -16,6 +16,7 @@ mod addresses;
 mod cluster;
 mod error;
 mod example;
+mod files;
 mod hub;
 mod load;
 mod log;
@@ -25,7 +26,7 @@ mod variables;
 
 use std::path::{Path, PathBuf};
 
-use roost_actors::Timings;
+use roost_actors::{FileStorage, Timings};
 use roost_amqp::AmqpConfig;
 use roost_cluster::{ClusterSettings, HubSettings, NewUnit, StorageConfig};
 use roost_edge::{ProxyConfig, TlsSettings};
@@ -41,6 +42,7 @@ pub(crate) use addresses::AddressesConfig;
 pub(crate) use cluster::is_host_and_port;
 pub(crate) use error::ConfigError;
 pub(crate) use example::EXAMPLE;
+pub(crate) use files::{DEFAULT_FILES_FOLDER, FilesConfig};
 pub(crate) use hub::HubConfig;
 pub(crate) use log::{LogConfig, LogFormat, directives};
 pub(crate) use variables::unknown as unknown_variables;
@@ -66,6 +68,8 @@ pub(crate) struct NodeConfig {
     pub(crate) addresses: AddressesConfig,
     #[serde(default)]
     pub(crate) routing: RoutingConfig,
+    #[serde(default)]
+    pub(crate) files: FilesConfig,
     #[serde(default)]
     pub(crate) sessions: Timings,
     /// Counts when the hub is created, as most of `hub`.
@@ -118,6 +122,11 @@ impl NodeConfig {
         self.storage.dir.join("state").is_dir()
     }
 
+    /// Where the bytes of uploaded files are kept.
+    pub(crate) fn file_storage(&self) -> FileStorage {
+        self.files.storage(&self.storage.dir)
+    }
+
     /// The first hub, as it is created when the cluster is formed.
     pub(crate) fn new_unit(&self, policies: Policies) -> NewUnit {
         NewUnit {
@@ -146,6 +155,7 @@ impl NodeConfig {
             &mut self.mqtt.tunnel_socket,
             &mut self.amqp.tunnel_socket,
             &mut self.routing.folder,
+            &mut self.files.dir,
         ];
         let additional = self.tls.additional.iter_mut();
         let additional = additional.flat_map(|files| [&mut files.certificate, &mut files.key]);

@@ -64,6 +64,16 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     // All keys will be in the node's files, and the folder may have been made by somebody else.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let instance = Instance::claim(&config.storage.dir).await?;
+    // Two nodes with one folder of files would count as two replicas, and free each other's bytes.
+    let _files_instance = match config
+        .files
+        .dir
+        .as_ref()
+        .filter(|dir| **dir != config.storage.dir)
+    {
+        Some(dir) => Some(Instance::claim(dir).await?),
+        None => None,
+    };
     let files = FileLimit::raise();
     let recorder = telemetry::start_metrics()?;
     metrics::describe();
@@ -166,7 +176,14 @@ fn listen(
     tokio::spawn(certificates::measure_hub_certificates(cluster.clone()));
     owner_socket::serve(&config.storage.dir, cluster, shutdown.child_token());
     let sinks = Arc::new(roost_sinks::Sinks::new(config.routing.clone()));
-    let hubs = Hubs::start(cluster.clone(), config.sessions.clone(), Some(sinks));
+    let (timings, storage) = (config.sessions.clone(), config.file_storage());
+    let hubs = Hubs::start_with_files(
+        cluster.clone(),
+        timings,
+        Some(sinks.clone()),
+        Some(storage.clone()),
+    );
+    sinks.attach(&hubs);
     let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
         .within(files.budget())
         .behind(config.proxy.clone())
@@ -199,7 +216,11 @@ fn listen(
     let state = HttpState {
         edge,
         hub: hubs.first().hub(),
-        admin: Arc::new(admin::NodeAdmin::new(cluster.clone(), certificates)),
+        admin: Arc::new(admin::NodeAdmin::new(
+            cluster.clone(),
+            certificates,
+            storage,
+        )),
         tunnels,
     };
     let https = roost_http::serve(&config.https, tls.config(), state, shutdown.child_token())?;

@@ -1,7 +1,6 @@
 //! One endpoint in one partition. One page is under way at a time, which keeps the order of each device.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -251,17 +250,7 @@ impl Lane {
         let Some(confinement) = &mut self.confinement else {
             return within(limit, connector.connect(&self.destination)).await;
         };
-        let meta = Arc::clone(&context.meta.borrow());
-        let floating = meta
-            .addresses
-            .keys()
-            .map(|address| SocketAddr::new(*address, 0).to_string());
-        confinement.nodes = meta
-            .nodes
-            .values()
-            .map(|node| node.address.clone())
-            .chain(floating)
-            .collect();
+        confinement.nodes = context.node_addresses();
         within(
             limit,
             connector.connect_confined(&self.destination, confinement),

@@ -10,7 +10,7 @@ use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Role, SenderSettleMode};
 use crate::engine::{Accept, Attaching, LinkId};
 use crate::grants::LinkGrant;
-use crate::link::feedback::FeedbackLink;
+use crate::link::service_queue::{QueueLink, ServiceQueue};
 use crate::link::{Kind, Link, Service};
 use crate::{address, entity, error, limits, metrics};
 
@@ -43,12 +43,10 @@ impl Connection {
                 let ids = Ids::of(attaching.properties.as_ref());
                 self.accept(attaching, Kind::Commands(ids), Some(grant));
             }
-            Address::Feedback if !sends => {
-                let grant = self.authorize_link(&["messages", "servicebound", "feedback"])?;
-                let kind = Kind::Feedback(FeedbackLink::default());
-                self.accept(attaching, kind, Some(grant));
+            Address::Feedback if !sends => self.attach_queue(ServiceQueue::Feedback, attaching)?,
+            Address::FileNotifications if !sends => {
+                self.attach_queue(ServiceQueue::FileNotifications, attaching)?;
             }
-            Address::FileNotifications if !sends => self.attach_file_notifications(attaching)?,
             Address::Events(node) if !sends => self.attach_reader(&node, attaching)?,
             Address::Redirected(path) => self.redirect(attaching, &path)?,
             _ => {
@@ -83,19 +81,17 @@ impl Connection {
         }
     }
 
-    /// Nothing ever comes on such a link, as devices cannot upload files. It is attached all the same: Node.js'
-    /// service SDK takes the refusal of one link for the end of its connection, and a back end that asks for
-    /// these notifications beside its feedback would lose that as well. Source: azure-iot-sdk-node,
-    /// `common/transport/amqp/src/receiver_link.ts` (`receiverCloseEvent`).
-    fn attach_file_notifications(&mut self, attaching: Attaching) -> Result<(), Refusal> {
-        let grant = self.authorize_link(&["messages", "servicebound", "filenotifications"])?;
-        let peer = &self.peer;
-        tracing::warn!(
-            hub = self.hub_label(), %peer,
-            "a back end waits for notifications of uploaded files, and will get none: devices cannot upload \
-             files to this hub"
+    fn attach_queue(&mut self, queue: ServiceQueue, attaching: Attaching) -> Result<(), Refusal> {
+        let name = match queue {
+            ServiceQueue::Feedback => "feedback",
+            ServiceQueue::FileNotifications => "filenotifications",
+        };
+        let grant = self.authorize_link(&["messages", "servicebound", name])?;
+        self.accept(
+            attaching,
+            Kind::ServiceQueue(QueueLink::new(queue)),
+            Some(grant),
         );
-        self.accept(attaching, Kind::FileNotifications, Some(grant));
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use roost_actors::client::{EventPage, HubError, ReceivedFeedback};
+use roost_actors::client::{EventPage, HubError};
 use roost_edge::{CloseReason, Delivery, Refusal, Session};
 use roost_model::{Channels, ConnectionEpoch, Identity, Timestamp};
 
@@ -106,10 +106,10 @@ pub(crate) enum Done {
     },
     /// A reader has lost its place.
     Evicted { link: LinkId, why: HubError },
-    /// Feedback was looked for.
-    Feedback {
+    /// A queue of the hub was polled; a message comes as its lock and its sections.
+    ServiceQueue {
         link: LinkId,
-        result: Result<Option<ReceivedFeedback>, HubError>,
+        result: Result<Option<(roost_model::LockToken, bytes::Bytes)>, HubError>,
     },
     /// The connection's hub was deleted.
     HubDeleted(Refusal),
@@ -181,7 +181,7 @@ impl Connection {
                 result,
             } => self.on_lease_acquired(*attaching, *grant, result),
             Done::Evicted { link, why } => self.on_evicted(link, why),
-            Done::Feedback { link, result } => self.feedback_found(link, result),
+            Done::ServiceQueue { link, result } => self.service_queue_polled(link, result),
             Done::HubDeleted(refusal) => self.close(error::error(&refusal)),
             Done::Nothing => {}
         }

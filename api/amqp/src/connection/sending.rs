@@ -45,7 +45,7 @@ impl Connection {
     /// Sends what waits for credit on a link.
     pub(super) fn credit(&mut self, id: LinkId) {
         self.flush(id);
-        self.poll_feedback(id);
+        self.poll_service_queue(id);
         self.pump(id);
     }
 

@@ -12,6 +12,7 @@ use crate::engine::{DeliveryId, LinkId};
 use crate::error;
 use crate::link::Kind;
 use crate::link::device::settlement;
+use crate::link::service_queue::ServiceQueue;
 
 impl Connection {
     /// Handles the outcome of the delivery with this token. A client that settles second names it in `awaited`: it
@@ -66,13 +67,18 @@ impl Connection {
                 let lock = device.settle_delivery(token)?;
                 Some(device.session.as_ref()?.settling(lock, how).boxed())
             }
-            Kind::Feedback(feedback) => {
-                let lock = feedback.open.remove(&token)?;
+            Kind::ServiceQueue(state) => {
+                let (queue, lock) = (state.queue, state.open.remove(&token)?);
                 let hub = self.edge.client().clone();
                 let settling = tokio::spawn(async move {
-                    let settled = hub.settle_feedback(lock, how).await;
+                    let settled = match queue {
+                        ServiceQueue::Feedback => hub.settle_feedback(lock, how).await,
+                        ServiceQueue::FileNotifications => {
+                            hub.settle_file_notification(lock, how).await
+                        }
+                    };
                     settled.inspect_err(|error| {
-                        tracing::debug!(%error, "a batch of feedback was not settled");
+                        tracing::debug!(%error, ?queue, "a message to a back end was not settled");
                     })
                 });
                 let settling = settling.map_err(|stopping| {

@@ -1,19 +1,26 @@
 //! `/admin/backup`: streams the parts of one hub's backup.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use actix_web::HttpResponse;
 use actix_web::http::header::CONTENT_TYPE;
 use actix_web::web::Bytes;
-use futures::{StreamExt as _, stream};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::{Stream, StreamExt as _, stream};
+use roost_actors::HubClient;
 use roost_cluster::BackupPart;
-use roost_model::SequenceNumber;
+use roost_model::file::{FileContent, FilePiece};
+use roost_model::{PartitionId, SequenceNumber};
 
 use crate::call::Call;
 use crate::dto::ErrorBody;
+use crate::error::ApiError;
 use crate::respond::Answer;
 
 const PIECES: &str = "application/octet-stream";
+const MAX_HOLD_SECONDS: u64 = 600;
 
 /// Reads settings, policies, authorities and consumer groups for `roost backup`. Roost's own.
 ///
@@ -75,11 +82,80 @@ pub(crate) async fn events(call: Call) -> Answer {
     .await
 }
 
-/// It breaks off when the caller's key is taken away.
+/// Reads the bytes of files that a partition's rows name, for `roost backup`. Roost's own.
+///
+/// The body has pieces like that of `/admin/backup/hub`.
+#[utoipa::path(get, path = "/admin/backup/partitions/{p}/files", tag = "admin",
+    operation_id = "backUpFiles",
+    params(("p" = u16, Path, description = "Number of the partition, from 0"),
+        ("contents" = Option<String>, Query, description = "The files' contents, 56 bytes each, in base64url")),
+    responses(
+        (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn files(call: Call) -> Answer {
+    let (partition, hub) = (call.partition()?, call.hub().clone());
+    let listed = URL_SAFE_NO_PAD.decode(call.query.get("contents")?.unwrap_or_default());
+    let contents = listed.ok().and_then(|bytes| {
+        let each = bytes.chunks(FileContent::LEN).map(FileContent::from_bytes);
+        each.collect::<Option<Vec<_>>>()
+    });
+    let contents = contents.ok_or_else(|| {
+        ApiError::invalid("invalid contents: expected 56 bytes for each file, in base64url")
+    })?;
+    let pieces =
+        stream::iter(contents).flat_map(move |content| file_pieces(&hub, partition, content));
+    let pieces = pieces
+        .map(|piece| piece.encode())
+        .chain(stream::iter([Bytes::new()]));
+    Ok(respond(&call, pieces))
+}
+
+/// Keeps the bytes of deleted and replaced files on the nodes while `roost backup` runs. Roost's own.
+#[utoipa::path(post, path = "/admin/backup/hold", tag = "admin", operation_id = "holdFiles",
+    params(("id" = Option<u64>, Query, description = "Chosen by the caller; a further call replaces the hold"),
+        ("seconds" = Option<u64>, Query, description = "At most 600; 0 ends the hold")),
+    responses((status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+pub(crate) async fn hold(call: Call) -> Answer {
+    let id = call.query.number("id", 0..=u64::MAX, 0)?;
+    let seconds = call.query.number("seconds", 0..=MAX_HOLD_SECONDS, 0)?;
+    call.hub()
+        .hold_files(id, Duration::from_secs(seconds))
+        .await;
+    Ok(HttpResponse::NoContent().finish())
+}
+
+fn file_pieces(
+    hub: &HubClient,
+    partition: PartitionId,
+    content: FileContent,
+) -> impl Stream<Item = FilePiece> + use<> {
+    let export = hub.export_file(partition, content);
+    let export =
+        export.unwrap_or_else(|error| stream::iter([Err(std::io::Error::other(error))]).boxed());
+    let rest = stream::unfold(Some(export), async |export| {
+        let mut export = export?;
+        Some(match export.next().await {
+            Some(Ok(bytes)) => (FilePiece::Bytes(bytes), Some(export)),
+            Some(Err(error)) => (FilePiece::Unreadable(error.to_string()), None),
+            None => (FilePiece::End, None),
+        })
+    });
+    stream::iter([FilePiece::Begin(content)]).chain(rest)
+}
+
 async fn stream_part(call: &Call, part: BackupPart) -> Answer {
     let mut pieces = call.admin()?.backup(part).await?;
+    Ok(respond(
+        call,
+        stream::poll_fn(move |context| pieces.poll_recv(context)),
+    ))
+}
+
+/// The body breaks off when the caller's key is taken away.
+fn respond(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) -> HttpResponse {
     let caller = call.caller();
-    let body = stream::poll_fn(move |context| pieces.poll_recv(context))
+    let body = pieces
         .take_while(move |_| std::future::ready(caller.revalidate().is_ok()))
         .flat_map(|piece| {
             // A piece fits a frame between nodes.
@@ -90,7 +166,7 @@ async fn stream_part(call: &Call, part: BackupPart) -> Answer {
                     .filter(|bytes| !bytes.is_empty()),
             )
         });
-    Ok(HttpResponse::Ok()
+    HttpResponse::Ok()
         .insert_header((CONTENT_TYPE, PIECES))
-        .streaming(body.map(Ok::<_, Infallible>)))
+        .streaming(body.map(Ok::<_, Infallible>))
 }

@@ -33,13 +33,25 @@ pub(super) struct Location {
 pub(super) enum Store {
     /// The node's folder, in which each hub has one of its own.
     Folder(PathBuf),
-    Remote(Remote),
+    /// The hub's own store of files.
+    Own,
+    Remote(Box<Remote>),
 }
 
 pub(super) struct Remote {
     service: Url,
+    /// Or the container.
+    bucket: String,
     tls: Tls,
     builder: Builder,
+}
+
+/// A client of a remote store.
+pub(super) struct OpenStore {
+    pub(super) objects: Arc<dyn ObjectStore>,
+    pub(super) service: Url,
+    pub(super) bucket: String,
+    completes_conditionally: bool,
 }
 
 enum Builder {
@@ -53,21 +65,25 @@ impl Location {
         endpoint: &Endpoint,
         config: &RoutingConfig,
     ) -> Result<Self, InvalidSetting> {
-        let remote = |(service, builder)| {
+        let remote = |bucket: &str, (service, builder)| {
             Tls::parse(endpoint).map(|tls| {
-                Store::Remote(Remote {
+                Store::Remote(Box::new(Remote {
                     service,
+                    bucket: bucket.to_owned(),
                     tls,
                     builder,
-                })
+                }))
             })
         };
         if let Some(container) = &endpoint.container_name {
             return Ok(Self {
-                store: remote(azure(
-                    ConnectionParts::of(endpoint),
-                    plain("containerName", container)?,
-                )?)?,
+                store: remote(
+                    container,
+                    azure(
+                        ConnectionParts::of(endpoint),
+                        plain("containerName", container)?,
+                    )?,
+                )?,
                 prefix: String::new(),
             });
         }
@@ -79,8 +95,12 @@ impl Location {
             .filter(|part| !part.is_empty())
             .collect();
         let store = match url.scheme() {
-            "s3" => remote(s3(endpoint, plain("bucket in url", host)?)?)?,
-            "gs" => remote(google(endpoint, plain("bucket in url", host)?)?)?,
+            "s3" => remote(host, s3(endpoint, plain("bucket in url", host)?)?)?,
+            "gs" => remote(host, google(endpoint, plain("bucket in url", host)?)?)?,
+            "hub" => {
+                folders.insert(0, host);
+                Store::Own
+            }
             _ => {
                 folder(host)?;
                 folders.insert(0, host);
@@ -99,7 +119,7 @@ impl Location {
 }
 
 impl Remote {
-    pub(super) fn upload(self, dialer: &Dialer, path: &str) -> Result<Upload, Failure> {
+    pub(super) fn open(self, dialer: &Dialer) -> Result<OpenStore, Failure> {
         // The lane retries a file, and the client a part.
         let once = RetryConfig {
             max_retries: 0,
@@ -125,8 +145,19 @@ impl Remote {
                 .build()
                 .map(shared),
         };
-        let turn = (!completes_conditionally).then(|| format!("{} {path}", self.service));
-        Upload::new(opened.map_err(failure)?, path, turn)
+        Ok(OpenStore {
+            objects: opened.map_err(failure)?,
+            service: self.service,
+            bucket: self.bucket,
+            completes_conditionally,
+        })
+    }
+}
+
+impl OpenStore {
+    pub(super) fn upload(&self, path: &str) -> Result<Upload, Failure> {
+        let turn = (!self.completes_conditionally).then(|| format!("{} {path}", self.service));
+        Upload::new(Arc::clone(&self.objects), path, turn)
     }
 }
 

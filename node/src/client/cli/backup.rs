@@ -28,8 +28,8 @@ Examples:
   roost backup verify hub.backup --key backup.key
 
 A backup holds identities, twins, policies, settings, CAs, consumer groups, checkpoints,
-messages, dead letters, feedback, events and routes. All keys of the hub are in it. The nodes'
-certificates and configuration files are not. `roost restore` brings it back.
+messages, dead letters, feedback, events, files and routes. All keys of the hub are in it. The
+nodes' certificates and configuration files are not. `roost restore` brings it back.
 
 A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
 
@@ -53,6 +53,10 @@ pub(super) struct BackupArgs {
     /// Leave the events out
     #[arg(long)]
     no_events: bool,
+
+    /// Leave the uploaded files out; a restore then has none
+    #[arg(long)]
+    no_files: bool,
 
     /// Encrypt to this public key (age1…); may be given several times
     #[arg(long, value_name = "KEY")]
@@ -100,6 +104,7 @@ impl BackupArgs {
         let file = file_for(to, client.host())?;
         let options = Options {
             events: !self.no_events,
+            files: !self.no_files,
             rate: self.rate,
         };
         let mut signals = Signals::listen()?.without_hang_up();
@@ -120,6 +125,11 @@ impl BackupArgs {
             Ok(Target::Stream) => eprint!("{} {told}", Paint::stderr().good("saved")),
             _ => tell!("{} {told}", Paint::stdout().good("saved")),
         }
+        let (_, lacking) = backup.count_files();
+        ensure!(
+            self.no_files || lacking == 0,
+            "the backup can be restored, but lacks {lacking} files that no node could give: see `roost files status`"
+        );
         Ok(())
     }
 }
@@ -161,7 +171,7 @@ fn verify(input: &InputArgs) -> anyhow::Result<()> {
             .iter()
             .try_for_each(BackupRow::check)
             .with_context(|| format!("partition {id}")),
-        Found::Hub(_) | Found::Discard(_) => Ok(()),
+        Found::Hub(_) | Found::Discard(_) | Found::File(..) => Ok(()),
     })?;
     tell!(
         "{} is {}\n{backup}",

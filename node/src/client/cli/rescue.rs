@@ -1,5 +1,7 @@
 //! `roost rescue`
 
+mod files;
+
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::Ipv4Addr;
@@ -104,6 +106,7 @@ impl RescueArgs {
         self.check_losses(&rescue)?;
         refuse_living(&rescue, &config).await?;
         self.confirm_by_name(&rescue, &lost)?;
+        files::gather(&config.file_storage().dir, &self.with).context("nothing was rescued")?;
         let before = rescue
             .commit(clock::after(Duration::ZERO))
             .await

@@ -14,7 +14,7 @@ use roost_http::RestoreOptions;
 use roost_model::{DeviceId, HubName, NodeId, Twin, UnitId, identity_key};
 use roost_partition::fork_twin;
 
-use crate::backup::{Backup, Found, InputArgs, adjust};
+use crate::backup::{Backup, FileRestore, Found, InputArgs, adjust};
 use crate::client::service::{ServiceClient, TargetArgs};
 use crate::client::transfer::Import;
 use crate::clock;
@@ -117,18 +117,25 @@ impl RestoreArgs {
     }
 
     async fn restore_hubs(&self, config: &NodeConfig) -> anyhow::Result<()> {
+        let _instance = Instance::claim_for_repair(&config.storage.dir).await?;
+        let mut files = FileRestore::new(config.file_storage());
+        let restored = self.write_hubs(config, &mut files).await;
+        restored.inspect_err(|_| files.discard())
+    }
+
+    async fn write_hubs(&self, config: &NodeConfig, files: &mut FileRestore) -> anyhow::Result<()> {
         let dir = &config.storage.dir;
-        let _instance = Instance::claim_for_repair(dir).await?;
         let failed = || format!("nothing was restored into {}", dir.display());
         let restore = Restore::begin(dir)?;
         let (mut hubs, mut summaries) = (Vec::new(), Vec::new());
-        let files = [&self.input.file].into_iter().chain(&self.further);
-        for (file, hub) in files.zip((0..).map(UnitId)) {
+        let inputs = [&self.input.file].into_iter().chain(&self.further);
+        for (file, hub) in inputs.zip((0..).map(UnitId)) {
             let backup = self.input.with_file(file).read(|found| {
                 Ok(match found {
                     Found::Hub(_) => Ok(()),
                     Found::Rows(id, rows) => restore.write(hub, id, &rows),
                     Found::Discard(id) => restore.discard(hub, id),
+                    Found::File(id, piece) => return files.write(hub, id, piece),
                 }?)
             });
             let mut backup = backup.with_context(failed)?;
@@ -198,7 +205,7 @@ impl RestoreArgs {
         let mut wanted = Vec::new();
         self.input.read(|found| {
             match found {
-                Found::Hub(_) => {}
+                Found::Hub(_) | Found::File(..) => {}
                 Found::Discard(id) => wanted.retain(|(partition, _)| *partition != id),
                 Found::Rows(id, mut rows) => {
                     rows.retain(|row| self.device.iter().any(|device| row.describes(device)));

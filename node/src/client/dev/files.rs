@@ -104,6 +104,7 @@ pub(super) fn prepare(
             proxy: ProxyConfig::default(),
             addresses: Default::default(),
             routing: routing(&routed),
+            files: Default::default(),
             sessions: Timings::default(),
             limits: Limits::default(),
             log: LogConfig::default(),

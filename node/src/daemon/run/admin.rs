@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use roost_actors::FileStorage;
 use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
@@ -26,17 +27,19 @@ pub(super) struct NodeAdmin {
     /// The hub whose partitions are listed, compared and backed up.
     hub: Hub,
     certificates: Certificates,
+    files: FileStorage,
     /// The HTTP threads have runtimes of their own; the cluster's work runs here.
     runtime: Handle,
 }
 
 impl NodeAdmin {
     /// Call on the cluster's runtime.
-    pub(super) fn new(cluster: Cluster, certificates: Certificates) -> Self {
+    pub(super) fn new(cluster: Cluster, certificates: Certificates, files: FileStorage) -> Self {
         Self {
             hub: cluster.first_hub(),
             cluster,
             certificates,
+            files,
             runtime: Handle::current(),
         }
     }
@@ -107,8 +110,8 @@ impl Admin for NodeAdmin {
         options: RestoreOptions,
     ) -> BoxFuture<'_, Result<RestoredHub, AdminError>> {
         async move {
-            self.run(restore(self.cluster.clone(), backup, options))
-                .await?
+            let (cluster, files) = (self.cluster.clone(), self.files.clone());
+            self.run(restore(cluster, files, backup, options)).await?
         }
         .boxed()
     }

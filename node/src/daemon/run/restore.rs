@@ -5,20 +5,22 @@ use std::net::IpAddr;
 
 use anyhow::{Context as _, ensure};
 use bytes::{Buf as _, Bytes};
+use roost_actors::FileStorage;
 use roost_cluster::recovery::{HubRestore, RecoveryError};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, RestoreOptions, RestoredHub};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use crate::backup::{Backup, Found, adjust, read_frames};
+use crate::backup::{Backup, FileRestore, Found, adjust, read_frames};
 
 pub(super) async fn restore(
     cluster: Cluster,
+    files: FileStorage,
     chunks: mpsc::Receiver<Bytes>,
     options: RestoreOptions,
 ) -> Result<RestoredHub, AdminError> {
-    let restored = try_restore(&cluster, chunks, options).await;
+    let restored = try_restore(&cluster, files, chunks, options).await;
     restored.map_err(|error| {
         tracing::warn!(error = format!("{error:#}"), "a hub was not restored");
         let refusal = match error.downcast_ref::<RecoveryError>() {
@@ -35,6 +37,7 @@ pub(super) async fn restore(
 
 async fn try_restore(
     cluster: &Cluster,
+    files: FileStorage,
     chunks: mpsc::Receiver<Bytes>,
     options: RestoreOptions,
 ) -> anyhow::Result<RestoredHub> {
@@ -43,7 +46,8 @@ async fn try_restore(
         chunks,
         rest: Bytes::new(),
     };
-    let receiving = tokio::task::spawn_blocking(move || receive(&node, &runtime, input, &options));
+    let receiving =
+        tokio::task::spawn_blocking(move || receive(&node, files, &runtime, input, &options));
     let (restore, backup) = receiving.await??;
     let name = backup.hub.unit.settings.configuration.name.to_string();
     let addresses = backup.hub.addresses.clone();
@@ -58,14 +62,16 @@ async fn try_restore(
     Ok(RestoredHub { name, warnings })
 }
 
-/// Writes the rows as they arrive. Blocks.
+/// Writes the rows and files as they arrive. Blocks.
 fn receive(
     cluster: &Cluster,
+    files: FileStorage,
     runtime: &Handle,
     input: Upload,
     options: &RestoreOptions,
 ) -> anyhow::Result<(HubRestore, Backup)> {
-    let mut restore = None;
+    // The nodes erase the files of a restore that is given up.
+    let (mut restore, mut files) = (None, FileRestore::new(files));
     let visit = |found| {
         match (found, &restore) {
             (Found::Hub(mut hub), _) => {
@@ -75,6 +81,7 @@ fn receive(
             }
             (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
             (Found::Discard(id), Some(restore)) => restore.discard(id)?,
+            (Found::File(id, piece), Some(restore)) => files.write(restore.unit(), id, piece)?,
             (_, None) => anyhow::bail!("the backup has rows before its hub"),
         }
         Ok(())

@@ -38,7 +38,7 @@ const ACTORS: Floors = &[
     &["wire"],
     &["node"],
     &["ask"],
-    &["edge", "leader", "client"],
+    &["edge", "leader", "replica", "client"],
     &["system"],
     &["hubs"],
     &["released"],

@@ -77,6 +77,8 @@ DELETE /admin/hubs/{name}/move                                         O
 PUT    /admin/hubs/{name}/addresses/{ip}                               O
 DELETE /admin/hubs/{name}/addresses/{ip}                               O
 POST   /admin/hubs/{name}/addresses/{ip}/move                          O
+GET    /admin/backup/partitions/{p}/files                              O
+POST   /admin/backup/hold                                              O
 GET    /admin/backup/record                                            O
 POST   /admin/restore                                                  O
 GET    /admin/hubs/{name}/rescue                                       O

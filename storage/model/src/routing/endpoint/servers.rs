@@ -7,7 +7,7 @@ use url::Url;
 use super::{ConnectionParts, Endpoint};
 
 impl Endpoint {
-    /// Each as `scheme://host:port`, without a path or a secret. A folder has none.
+    /// Each as `scheme://host:port`, without a path or a secret. A folder and the hub's own files have none.
     pub fn servers(&self) -> BTreeSet<String> {
         let parts = ConnectionParts::of(self);
         let given = (self.service_url.as_deref())
@@ -23,7 +23,7 @@ impl Endpoint {
         }
         let urls = self.urls().unwrap_or_default();
         let servers = urls.iter().filter_map(|url| match url.scheme() {
-            "folder" => None,
+            "folder" | "hub" => None,
             "s3" => Some("https://s3.amazonaws.com".to_owned()),
             "gs" => Some("https://storage.googleapis.com".to_owned()),
             _ => Some(origin(url)),

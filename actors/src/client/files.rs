@@ -1,0 +1,197 @@
+//! The hub's files, for back ends: reading, listing, storing and deleting. [`upload`] has the devices' side.
+
+mod backup;
+mod error;
+mod notifications;
+mod status;
+mod upload;
+
+use std::io;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
+use roost_model::document::FileStoreSettings;
+use roost_model::file::{FileCondition, FileName, ObjectRef, StoredFile};
+use roost_model::routing::Failure;
+use roost_model::{ErrorCode, PartitionId};
+use roost_partition::{DeleteFile, FileCommand, FileOutcome};
+use tokio::time::Instant;
+
+pub use self::error::FileError;
+pub use self::notifications::ReceivedFileNotification;
+pub use self::status::{FileReplicaStatus, FileStatus};
+pub use self::upload::{FileBody, OpenUpload, StartedUpload};
+use super::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::files::{ChangeFiles, ListFiles, ReadFile};
+
+/// Clients of Blob storage back off for long after a 5xx, so a request waits this long for a leader and a majority.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// With the longest names and headers a page still fits one message between nodes.
+const MAX_PAGE_FILES: usize = 250;
+
+impl HubClient {
+    /// The section `files` of the hub's settings.
+    pub fn file_settings(&self) -> FileStoreSettings {
+        self.context.file_settings()
+    }
+
+    /// The file of this name.
+    ///
+    /// # Errors
+    /// 503001 when its partition has no leader.
+    pub async fn file(&self, name: &FileName) -> Result<Option<StoredFile>, HubError> {
+        if !self.context.has_file_level() {
+            return Ok(None);
+        }
+        self.ask(self.partition_of_file(name)?, ReadFile(name.clone()))
+            .await
+    }
+
+    /// The first files after `after` whose names begin with `prefix`, by name. A page has at most `most` files, and at
+    /// most 250; an empty one is the end.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn list_files(
+        &self,
+        prefix: &str,
+        after: Option<&FileName>,
+        most: usize,
+    ) -> Result<Vec<StoredFile>, HubError> {
+        if !self.context.has_file_level() {
+            return Ok(Vec::new());
+        }
+        let most = most.min(MAX_PAGE_FILES);
+        let request = ListFiles {
+            prefix: prefix.to_owned(),
+            after: after.cloned(),
+            most: most as u32,
+        };
+        let count = self.partition_count().max(1);
+        let only = prefix
+            .split_once('/')
+            .map(|(folder, _)| FileName::partition_of_folder(folder, count));
+        let partitions = self
+            .all_partitions()
+            .filter(|id| only.is_none_or(|only| only == *id));
+        let pages = try_join_all(partitions.map(|id| self.ask(id, request.clone()))).await?;
+        let mut files = pages.concat();
+        files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        files.truncate(most);
+        Ok(files)
+    }
+
+    /// A range of a file, from the nodes or from the object store. The stream ends with an error if it breaks off.
+    ///
+    /// # Errors
+    /// The first bytes cannot be read.
+    pub async fn read_file(
+        &self,
+        file: &StoredFile,
+        range: Range<u64>,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, FileError> {
+        if let Some(object) = &file.object {
+            return Ok(self.read_object(object.clone(), range).await?);
+        }
+        let partition = self.partition_of_file(&file.name)?;
+        let bytes = self
+            .context
+            .files
+            .store()?
+            .read(partition, file.content, range);
+        Ok(bytes.await?.boxed())
+    }
+
+    /// Removes a file from the hub. Its copy in an object store stays there.
+    ///
+    /// # Errors
+    /// There is no such file, or the condition fails.
+    pub async fn delete_file(
+        &self,
+        name: &FileName,
+        condition: FileCondition,
+    ) -> Result<(), FileError> {
+        let delete = DeleteFile {
+            name: name.clone(),
+            condition,
+        };
+        let partition = self.partition_of_file(name)?;
+        self.change_files(partition, FileCommand::Delete(delete))
+            .await
+            .map(drop)
+    }
+
+    async fn read_object(
+        &self,
+        object: ObjectRef,
+        range: Range<u64>,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, HubError> {
+        let url = object.url.clone();
+        let unreadable = move |reason: &str| {
+            let reason =
+                format!("the file is in the object store at {url}, which cannot be read: {reason}");
+            HubError::new(ErrorCode::GenericBadGateway, reason)
+        };
+        let store = self.context.object_store(&object.endpoint).await;
+        let store = store.map_err(|failure| unreadable(&failure.reason))?;
+        if store.url(&object.key) != object.url {
+            return Err(unreadable(&format!(
+                "the endpoint {} leads elsewhere now",
+                object.endpoint
+            )));
+        }
+        let pieces = futures::stream::try_unfold(range, move |range| {
+            let (store, key) = (store.clone(), object.key.clone());
+            async move {
+                if range.is_empty() {
+                    return Ok(None);
+                }
+                let piece = store.read(&key, range.clone()).await?;
+                let rest = range.start + piece.len() as u64..range.end;
+                Ok::<_, Failure>(Some((piece, rest)))
+            }
+        });
+        let mut pieces = pieces
+            .map_err(move |failure| unreadable(&failure.reason))
+            .boxed()
+            .fuse();
+        let first = futures::stream::iter(pieces.try_next().await?.map(Ok));
+        Ok(first.chain(pieces).map_err(io::Error::other).boxed())
+    }
+
+    fn partition_of_file(&self, name: &FileName) -> Result<PartitionId, HubError> {
+        match self.partition_count() {
+            0 => Err(self.context.absent()),
+            count => Ok(name.partition(count)),
+        }
+    }
+
+    /// Has the leader propose a command. One that may be repeated is, until its outcome is known.
+    async fn change_files(
+        &self,
+        partition: PartitionId,
+        command: FileCommand,
+    ) -> Result<FileOutcome, FileError> {
+        if !self.context.has_file_level() {
+            let reason =
+                "the hub stores files once all nodes are upgraded: run `roost cluster upgrade`";
+            return Err(HubError::new(ErrorCode::GenericConflict, reason).into());
+        }
+        let (give_up, may_repeat) = (Instant::now() + ELECTION_TIMEOUT, command.is_idempotent());
+        loop {
+            match self.ask(partition, ChangeFiles(command.clone())).await {
+                Ok(FileOutcome::Refused(refusal)) => return Err(refusal.into()),
+                Err(error) if error.is_transient() && may_repeat && Instant::now() < give_up => {
+                    tokio::time::sleep(RETRY_BACKOFF).await;
+                }
+                outcome => return Ok(outcome?),
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! File notifications, for back ends.
+
+use roost_model::file::{FileNotification, FileRefusal};
+use roost_model::{ErrorCode, LockToken, PartitionId, Settlement};
+use roost_partition::{FileCommand, FileOutcome, LockFileNotification, SettleFileNotification};
+
+use crate::ask;
+use crate::client::{DEADLINE, HubClient};
+use crate::node::random;
+use crate::wire::error::HubError;
+use crate::wire::files::ChangeFiles;
+
+/// A notification that its receiver holds for `files.notification_lock`.
+#[derive(Debug, Clone)]
+pub struct ReceivedFileNotification {
+    pub lock: LockToken,
+    pub notification: FileNotification,
+}
+
+impl HubClient {
+    /// Locks the next notification, whatever partition has one; none when none has.
+    ///
+    /// # Errors
+    /// 503001 when no partition has one, and one has no leader.
+    pub async fn receive_file_notification(
+        &self,
+    ) -> Result<Option<ReceivedFileNotification>, HubError> {
+        if !self.context.has_file_level() {
+            return Ok(None);
+        }
+        let (settings, seed) = (self.file_settings(), random::draw()?);
+        let request = ChangeFiles(FileCommand::LockNotification(LockFileNotification {
+            seed,
+            duration: settings.notification_lock,
+            max_deliveries: settings.max_notification_deliveries,
+        }));
+        let (count, first) = (self.partition_count(), self.context.next_feedback_turn());
+        let mut result = Ok(None);
+        for turn in 0..count {
+            let partition = PartitionId((first % count + turn) % count);
+            // A partition without a leader is passed over at once.
+            let give_up = tokio::time::Instant::now() + DEADLINE;
+            match ask::leader_once(&self.context, partition, request.clone(), give_up).await {
+                Ok(FileOutcome::Locked(lock, notification)) => {
+                    let notification = *notification;
+                    return Ok(Some(ReceivedFileNotification { lock, notification }));
+                }
+                Ok(_) => {}
+                Err(refused) => result = Err(refused.into()),
+            }
+        }
+        self.context.check_not_deleted().and(result)
+    }
+
+    /// Settles a notification.
+    ///
+    /// # Errors
+    /// 412002 when it is not, or no longer, locked under this token.
+    pub async fn settle_file_notification(
+        &self,
+        lock: LockToken,
+        how: Settlement,
+    ) -> Result<(), HubError> {
+        let partition = PartitionId(lock.tag());
+        let settle = FileCommand::SettleNotification(SettleFileNotification { token: lock, how });
+        let is_known = partition.get() < self.partition_count() && self.context.has_file_level();
+        if is_known && self.ask(partition, ChangeFiles(settle)).await? == FileOutcome::Done {
+            return Ok(());
+        }
+        let reason = FileRefusal::LockLost.to_string();
+        Err(HubError::new(ErrorCode::DeviceMessageLockLost, reason))
+    }
+}

@@ -1,0 +1,161 @@
+//! The sums over all partitions' files: for the hub's limit, and for operators.
+
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use roost_model::file::FileTotals;
+use roost_model::{NodeId, PartitionId, Timestamp};
+use tokio::time::Instant;
+
+use crate::ask;
+use crate::client::HubClient;
+use crate::wire::error::HubError;
+use crate::wire::files::{CheckFileReplica, FileUsage, MissingFiles, ReadFileUsage};
+
+const USAGE_LIFETIME: Duration = Duration::from_secs(1);
+/// A partition that takes longer counts with its last answer, so that it holds up no upload to another.
+const USAGE_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The state of a hub's files.
+#[derive(Debug, Clone, Default)]
+pub struct FileStatus {
+    pub totals: FileTotals,
+    /// Since when and why copies to the object store fail.
+    pub copy_failure: Option<(Timestamp, String)>,
+    /// Whether the object store's endpoint is paused.
+    pub is_copy_paused: bool,
+    /// Whether a partition refuses new uploads because its leader's disk is nearly full.
+    pub is_disk_full: bool,
+    /// The replicas that are not known to have every file.
+    pub incomplete: Vec<FileReplicaStatus>,
+}
+
+/// A replica that may lack files.
+#[derive(Debug, Clone, Copy)]
+pub struct FileReplicaStatus {
+    pub partition: PartitionId,
+    pub node: NodeId,
+    /// None if the node is down, or is still catching up.
+    pub missing: Option<MissingFiles>,
+}
+
+/// The leaders' reports, by partition.
+pub(super) struct HubUsage(Vec<FileUsage>);
+
+impl HubClient {
+    /// Asks all leaders and replicas.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn file_status(&self) -> Result<FileStatus, HubError> {
+        let context = &self.context;
+        if !context.has_file_level() {
+            return Ok(FileStatus::default());
+        }
+        let usage =
+            try_join_all(self.all_partitions().map(|id| self.ask(id, ReadFileUsage))).await?;
+        let meta = context.meta.borrow().clone();
+        let in_use = self
+            .all_partitions()
+            .zip(&usage)
+            .filter(|(_, one)| one.totals.files > 0);
+        let replicas = in_use.flat_map(|(id, _)| {
+            meta.replicas(context.hub.id(), id)
+                .iter()
+                .map(move |node| (id, *node))
+        });
+        let checks = Vec::from_iter(replicas)
+            .into_iter()
+            .map(|(partition, node)| async move {
+                let answer = ask::node(
+                    context,
+                    node,
+                    CheckFileReplica(partition),
+                    ask::NODE_DEADLINE,
+                );
+                let missing = answer.await.ok().flatten();
+                FileReplicaStatus {
+                    partition,
+                    node,
+                    missing,
+                }
+            });
+        let mut incomplete = join_all(checks).await;
+        incomplete.retain(|replica| replica.missing != Some(MissingFiles::default()));
+        let (routing, settings) = (self.routing(), self.file_settings());
+        let endpoint = routing.document.endpoints.named(&settings.object_store);
+        let mut totals: FileTotals = usage.iter().map(|one| one.totals).sum();
+        if settings.object_store.is_empty() {
+            totals.uncopied_files = 0;
+        }
+        Ok(FileStatus {
+            totals,
+            copy_failure: usage
+                .iter()
+                .filter_map(|one| one.copy_failure.clone())
+                .min(),
+            is_copy_paused: endpoint.is_some_and(|(_, one)| one.is_paused == Some(true)),
+            is_disk_full: usage.iter().any(|one| one.is_disk_full),
+            incomplete,
+        })
+    }
+
+    /// The reports of the last second; with `is_fresh`, ones that were asked for after this call began. Callers share
+    /// one round of requests.
+    pub(super) async fn file_usage(&self, is_fresh: bool) -> HubUsage {
+        let called = Instant::now();
+        let mut cache = self.context.files.usage.lock().await;
+        let is_recent =
+            |asked: Instant| asked > called || !is_fresh && called - asked < USAGE_LIFETIME;
+        if self.context.has_file_level()
+            && !cache.as_ref().is_some_and(|(asked, _)| is_recent(*asked))
+        {
+            let asked = Instant::now();
+            let requests = self.all_partitions();
+            let requests =
+                requests.map(|id| ask::leader(&self.context, id, ReadFileUsage, USAGE_TIMEOUT));
+            let answers = join_all(requests).await;
+            let mut known = cache
+                .take()
+                .map_or_else(Vec::new, |(_, known)| known)
+                .into_iter();
+            let merged = answers
+                .into_iter()
+                .map(|answer| answer.ok().or(known.next()).unwrap_or_default());
+            *cache = Some((asked, merged.collect()));
+        }
+        HubUsage(
+            cache
+                .as_ref()
+                .map_or_else(Vec::new, |(_, known)| known.clone()),
+        )
+    }
+
+    /// Counts this node's commit until the leaders are asked again.
+    pub(super) async fn note_commit(&self, partition: PartitionId, bytes: u64) {
+        let mut cache = self.context.files.usage.lock().await;
+        if let Some(usage) = cache
+            .as_mut()
+            .and_then(|(_, known)| known.get_mut(usize::from(partition.get())))
+        {
+            usage.totals.local_bytes = usage.totals.local_bytes.saturating_add(bytes);
+        }
+    }
+}
+
+impl HubUsage {
+    /// The bytes of the files on the nodes, without those of one partition.
+    pub(super) fn local_bytes(&self, except: Option<PartitionId>) -> u64 {
+        let all = (0..).map(PartitionId).zip(&self.0);
+        let counted = all.filter(|(id, _)| Some(*id) != except);
+        counted.fold(0, |sum, (_, one)| {
+            sum.saturating_add(one.totals.local_bytes)
+        })
+    }
+
+    pub(super) fn is_disk_full(&self, partition: PartitionId) -> bool {
+        self.0
+            .get(usize::from(partition.get()))
+            .is_some_and(|one| one.is_disk_full)
+    }
+}

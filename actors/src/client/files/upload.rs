@@ -1,0 +1,448 @@
+//! Uploads: their start, their bytes, their commit and their end.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{Stream, TryStreamExt as _};
+use ring::digest;
+use roost_files::{Block, BlockId, Expect, ListEntry, ListError, WriteError};
+use roost_model::document::FileStoreSettings;
+use roost_model::file::{
+    FileCondition, FileContent, FileHeaders, FileName, FileRefusal, StoredFile, Upload, UploadId,
+    UploadToken,
+};
+use roost_model::limits::MAX_FILE_HEADER_BYTES;
+use roost_model::{DeviceId, Identity, PartitionId, Timestamp};
+use roost_partition::{
+    CommitFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload, StartUpload,
+};
+use tokio::time::Instant;
+
+use super::{ELECTION_TIMEOUT, FileError, RETRY_BACKOFF};
+use crate::client::HubClient;
+use crate::node::files::notification_limits;
+use crate::node::random;
+use crate::wire::error::Refused;
+use crate::wire::files::ReadUpload;
+
+/// How long a back end may take to send one file.
+const BACK_END_UPLOAD_TTL: Duration = Duration::from_secs(24 * 3600);
+
+/// What a device needs to write its file.
+#[derive(Debug, Clone)]
+pub struct StartedUpload {
+    /// With the device's id in front.
+    pub name: FileName,
+    /// Its `upload` is the correlation id.
+    pub token: UploadToken,
+    pub expires_at: Timestamp,
+}
+
+/// The body of a request.
+#[derive(Debug)]
+pub struct FileBody<S> {
+    pub bytes: S,
+    /// If it is known, a body that is too large is refused before it is read.
+    pub length: Option<u64>,
+    /// The digest that it must have.
+    pub md5: Option<[u8; 16]>,
+}
+
+/// An upload whose token was valid a moment ago. A commit checks that again.
+#[derive(Debug, Clone)]
+pub struct OpenUpload {
+    hub: HubClient,
+    partition: PartitionId,
+    upload: Upload,
+    file: Option<StoredFile>,
+}
+
+/// The size that an upload may reach, and the limit that says so.
+#[derive(Debug, Clone, Copy)]
+struct Room {
+    bytes: u64,
+    refusal: FileRefusal,
+}
+
+/// Frees the blocks of a back end's upload that ends without a file.
+struct AbortOnDrop(Option<OpenUpload>);
+
+// === impl HubClient ===
+
+impl HubClient {
+    /// Opens an upload for a device that the caller has authenticated.
+    ///
+    /// # Errors
+    /// The name is invalid, the device has too many uploads, or the hub has no room.
+    pub async fn start_upload(
+        &self,
+        device: &DeviceId,
+        blob_name: &str,
+    ) -> Result<StartedUpload, FileError> {
+        let name = FileName::of_device(device, blob_name)?;
+        let OpenUpload {
+            partition, upload, ..
+        } = self.open_upload(name, Some(device.clone())).await?;
+        Ok(StartedUpload {
+            token: UploadToken {
+                partition,
+                upload: upload.id,
+                secret: upload.secret,
+            },
+            name: upload.name,
+            expires_at: upload.expires_at,
+        })
+    }
+
+    /// Takes a device's report. Success notifies the back end, once however often it is reported.
+    ///
+    /// # Errors
+    /// The upload is not this device's, has expired, or has no file although it is said to have succeeded.
+    pub async fn finish_upload(
+        &self,
+        device: &DeviceId,
+        upload: UploadId,
+        is_success: bool,
+    ) -> Result<(), FileError> {
+        let settings = self.file_settings();
+        let finish = FinishUpload {
+            upload,
+            device: device.clone(),
+            is_success,
+            notifications: settings
+                .notifications
+                .then(|| notification_limits(&settings)),
+            awaits_copy: !settings.object_store.is_empty(),
+        };
+        let partition = self.home(&Identity::device(device.clone()))?;
+        self.change_files(partition, FileCommand::Finish(finish))
+            .await
+            .map(drop)
+    }
+
+    /// The upload that a token names. A finished one may still read.
+    ///
+    /// # Errors
+    /// The token is unknown or has expired, or its device is disabled or gone.
+    pub async fn upload(&self, token: &UploadToken) -> Result<OpenUpload, FileError> {
+        let partition = token.partition;
+        if partition.get() >= self.partition_count() || !self.context.has_file_level() {
+            return Err(FileRefusal::UnknownUpload.into());
+        }
+        let found = self.ask(partition, ReadUpload(token.upload)).await?;
+        let found = found.filter(|view| token.has_secret(&view.upload.secret));
+        let view = found.ok_or(FileRefusal::UnknownUpload)?;
+        view.refusal.map_or(Ok(()), Err)?;
+        Ok(OpenUpload {
+            hub: self.clone(),
+            partition,
+            upload: view.upload,
+            file: view.file,
+        })
+    }
+
+    /// Stores a file for a back end, with its SHA-256. Nobody is notified, and no object store gets it.
+    ///
+    /// # Errors
+    /// As [`OpenUpload::put_whole`].
+    pub async fn put_file(
+        &self,
+        name: FileName,
+        body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
+        mut headers: FileHeaders,
+        condition: FileCondition,
+    ) -> Result<StoredFile, FileError> {
+        let file = self.file(&name).await?;
+        let upload = OpenUpload {
+            file,
+            ..self.open_upload(name, None).await?
+        };
+        let mut abort = AbortOnDrop(Some(upload.clone()));
+        let mut sha256 = digest::Context::new(&digest::SHA256);
+        let body = FileBody {
+            bytes: body.bytes.inspect_ok(|bytes| sha256.update(bytes)),
+            length: body.length,
+            md5: body.md5,
+        };
+        let content = upload.write_whole(body, &mut headers, condition).await?;
+        headers.sha256 = sha256.finish().as_ref().try_into().ok();
+        let file = upload.commit(content, headers, condition).await?;
+        abort.0 = None;
+        Ok(file)
+    }
+
+    async fn open_upload(
+        &self,
+        name: FileName,
+        device: Option<DeviceId>,
+    ) -> Result<OpenUpload, FileError> {
+        self.context.files.store()?;
+        let (partition, settings) = (self.partition_of_file(&name)?, self.file_settings());
+        if self.check_room(partition, &settings, false).await.is_err() {
+            self.check_room(partition, &settings, true).await?;
+        }
+        let start = StartUpload {
+            id: UploadId::from_bytes(random::sixteen_bytes()?),
+            secret: random::sixteen_bytes()?,
+            name,
+            ttl: device
+                .as_ref()
+                .map_or(BACK_END_UPLOAD_TTL, |_| settings.upload_ttl),
+            device,
+            max_open: settings.max_uploads_per_device,
+        };
+        match self
+            .change_files(partition, FileCommand::Start(start))
+            .await?
+        {
+            FileOutcome::Started(upload) => Ok(OpenUpload {
+                hub: self.clone(),
+                partition,
+                upload: *upload,
+                file: None,
+            }),
+            _ => Err(Refused::Unknown.into()),
+        }
+    }
+
+    async fn check_room(
+        &self,
+        partition: PartitionId,
+        settings: &FileStoreSettings,
+        is_fresh: bool,
+    ) -> Result<(), FileRefusal> {
+        let (usage, limit) = (
+            self.file_usage(is_fresh).await,
+            settings.max_total_size.bytes(),
+        );
+        if usage.is_disk_full(partition) {
+            return Err(FileRefusal::NoSpace);
+        }
+        match usage.local_bytes(None) < limit {
+            true => Ok(()),
+            false => Err(FileRefusal::QuotaExceeded(limit)),
+        }
+    }
+}
+
+// === impl OpenUpload ===
+
+impl OpenUpload {
+    /// The name that it writes, whatever path the request has.
+    pub fn name(&self) -> &FileName {
+        &self.upload.name
+    }
+
+    /// The file that had this name when the token was checked.
+    pub fn file(&self) -> Option<&StoredFile> {
+        self.file.as_ref()
+    }
+
+    /// Stores a block. It is on a majority's disks when this returns.
+    ///
+    /// # Errors
+    /// The upload is finished, the block is past a limit or broken, or no majority takes it.
+    pub async fn put_block(
+        &self,
+        id: BlockId,
+        body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
+    ) -> Result<Block, FileError> {
+        let (store, room) = (
+            self.hub.context.files.store()?,
+            self.room(body.length).await?,
+        );
+        let expect = self.expect(room, body.md5);
+        let block = store.put_block(self.partition, self.upload.id, id, body.bytes, expect);
+        Box::pin(block).await.map_err(|error| room.explain(error))
+    }
+
+    /// Makes the listed blocks the file.
+    ///
+    /// # Errors
+    /// A block is unknown, the file is past a limit, or the condition fails.
+    pub async fn put_list(
+        &self,
+        entries: &[ListEntry],
+        headers: FileHeaders,
+        condition: FileCondition,
+    ) -> Result<StoredFile, FileError> {
+        self.check(&headers, condition)?;
+        let (store, room) = (self.hub.context.files.store()?, self.room(None).await?);
+        let (upload, give_up) = (&self.upload, Instant::now() + ELECTION_TIMEOUT);
+        let content = loop {
+            let listed = store.put_list(
+                self.partition,
+                upload.id,
+                entries,
+                upload.content,
+                room.bytes,
+            );
+            match Box::pin(listed).await {
+                Ok(content) => break content,
+                Err(ListError::Write(WriteError::NoMajority(_))) if Instant::now() < give_up => {
+                    tokio::time::sleep(RETRY_BACKOFF).await;
+                }
+                Err(ListError::Write(error)) => return Err(room.explain(error)),
+                Err(error) => return Err(FileError::List(error)),
+            }
+        };
+        self.commit(content, headers, condition).await
+    }
+
+    /// Makes a body the file.
+    ///
+    /// # Errors
+    /// As [`OpenUpload::put_block`]; the condition fails.
+    pub async fn put_whole(
+        &self,
+        body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
+        mut headers: FileHeaders,
+        condition: FileCondition,
+    ) -> Result<StoredFile, FileError> {
+        let content = self.write_whole(body, &mut headers, condition).await?;
+        self.commit(content, headers, condition).await
+    }
+
+    async fn write_whole(
+        &self,
+        body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
+        headers: &mut FileHeaders,
+        condition: FileCondition,
+    ) -> Result<FileContent, FileError> {
+        self.check(headers, condition)?;
+        let (store, room) = (
+            self.hub.context.files.store()?,
+            self.room(body.length).await?,
+        );
+        let expect = self.expect(room, body.md5);
+        let written = store.put_whole(self.partition, self.upload.id, body.bytes, expect);
+        let (content, block) = Box::pin(written)
+            .await
+            .map_err(|error| room.explain(error))?;
+        headers.md5 = headers.md5.or(block.md5);
+        Ok(content)
+    }
+
+    /// Refuses early what the commit would refuse. `If-Match` is left to it, because a repeated request has changed the tag.
+    fn check(&self, headers: &FileHeaders, condition: FileCondition) -> Result<(), FileRefusal> {
+        if headers.size() > MAX_FILE_HEADER_BYTES {
+            return Err(FileRefusal::HeadersTooLarge);
+        }
+        match condition == FileCondition::Absent
+            && !condition.allows(self.file(), Some(self.upload.id))
+        {
+            true => Err(FileRefusal::AlreadyExists),
+            false => Ok(()),
+        }
+    }
+
+    /// Fails if the upload is finished, or `length` does not fit.
+    async fn room(&self, length: Option<u64>) -> Result<Room, FileRefusal> {
+        if self.upload.is_finished {
+            return Err(FileRefusal::Finished);
+        }
+        let settings = self.hub.file_settings();
+        let (largest, total) = (
+            settings.max_file_size.bytes(),
+            settings.max_total_size.bytes(),
+        );
+        let replaced = self.file().filter(|file| file.object.is_none());
+        let replaced = replaced.map_or(0, |file| file.content.size);
+        let free = async |is_fresh| {
+            let used = self.hub.file_usage(is_fresh).await.local_bytes(None);
+            total.saturating_sub(used).saturating_add(replaced)
+        };
+        let mut bytes = free(false).await;
+        if length.is_some_and(|length| length > bytes) {
+            bytes = free(true).await;
+        }
+        let (bytes, refusal) =
+            match bytes < largest && length.is_none_or(|length| length <= largest) {
+                true => (bytes, FileRefusal::QuotaExceeded(total)),
+                false => (largest, FileRefusal::TooLarge(largest)),
+            };
+        match length.is_none_or(|length| length <= bytes) {
+            true => Ok(Room { bytes, refusal }),
+            false => Err(refusal),
+        }
+    }
+
+    fn expect(&self, room: Room, md5: Option<[u8; 16]>) -> Expect {
+        Expect {
+            max_bytes: room.bytes,
+            md5,
+            stamp: self
+                .hub
+                .context
+                .files
+                .next_stamp(self.hub.context.cluster.clock().now()),
+        }
+    }
+
+    async fn commit(
+        &self,
+        content: FileContent,
+        headers: FileHeaders,
+        condition: FileCondition,
+    ) -> Result<StoredFile, FileError> {
+        let settings = self.hub.file_settings();
+        let limit = settings.max_total_size.bytes();
+        let mut usage = self.hub.file_usage(false).await;
+        // Near the limit, sums that are a second old are not good enough.
+        if usage.local_bytes(None).saturating_add(content.size) > limit / 2 {
+            usage = self.hub.file_usage(true).await;
+        }
+        let commit = CommitFile {
+            content,
+            headers,
+            condition,
+            max_file_bytes: settings.max_file_size.bytes(),
+            max_total_bytes: limit,
+            bytes_elsewhere: usage.local_bytes(Some(self.partition)),
+            notifications: notification_limits(&settings),
+        };
+        match self
+            .hub
+            .change_files(self.partition, FileCommand::Commit(commit))
+            .await?
+        {
+            FileOutcome::Committed(file) => {
+                self.hub.note_commit(self.partition, content.size).await;
+                Ok(*file)
+            }
+            _ => Err(Refused::Unknown.into()),
+        }
+    }
+}
+
+impl Room {
+    fn explain(self, error: WriteError) -> FileError {
+        match error {
+            WriteError::TooLarge { .. } => self.refusal.into(),
+            error => error.into(),
+        }
+    }
+}
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        let Some(OpenUpload {
+            hub,
+            partition,
+            upload,
+            ..
+        }) = self.0.take()
+        else {
+            return;
+        };
+        let abort = FileCommand::Expire(ExpireUploads {
+            uploads: vec![upload.id],
+            is_abort: true,
+            max_deliveries: hub.file_settings().max_notification_deliveries,
+        });
+        // Should this fail, the upload expires.
+        hub.clone()
+            .spawn(async move { hub.change_files(partition, abort).await.ok() });
+    }
+}

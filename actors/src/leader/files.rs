@@ -1,0 +1,135 @@
+//! Reads and changes the rows of a partition's files.
+
+pub(super) mod copy;
+pub(super) mod sweep;
+
+use roost_cluster::blocking;
+use roost_model::file::{FileNotification, FileRefusal, Upload};
+use roost_model::{Identity, Status, Timestamp};
+use roost_partition::{FileCommand, FileOutcome, PartitionError, Reader};
+
+use super::{Leadership, ServeAtLeader};
+use crate::node::files::FileMetrics;
+use crate::wire::error::{Refused, damaged};
+use crate::wire::files::{
+    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ReadFile, ReadFileUsage, ReadUpload,
+    UploadView,
+};
+use crate::wire::request::Answer;
+
+/// Since when and why copies to the object store have been failing in this term.
+pub(super) type CopyFailure = parking_lot::Mutex<Option<(Timestamp, String)>>;
+
+impl ServeAtLeader for ChangeFiles {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        // Polling for notifications costs no log entries.
+        if let FileCommand::LockNotification(lock) = &self.0 {
+            let now = leadership.now();
+            let is_free = |one: &FileNotification| {
+                !one.is_locked(now) && !one.is_spent(now, lock.max_deliveries)
+            };
+            if !leadership
+                .reader()
+                .has_file_notification(is_free)
+                .map_err(damaged)?
+            {
+                return Ok(FileOutcome::Done);
+            }
+        }
+        let outcome = leadership.propose(self.0).await?;
+        if let FileOutcome::Committed(_) = outcome {
+            metrics(leadership).committed();
+        }
+        Ok(outcome)
+    }
+}
+
+impl ServeAtLeader for ReadUpload {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let Some(upload) = leadership.reader().upload(self.0).map_err(damaged)? else {
+            return Ok(None);
+        };
+        Ok(Some(UploadView {
+            refusal: refusal(leadership, &upload)?,
+            file: leadership.reader().file(&upload.name).map_err(damaged)?,
+            upload,
+        }))
+    }
+}
+
+impl ServeAtLeader for FilterOpenUploads {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        read(leadership, move |reader| {
+            let found = self
+                .0
+                .iter()
+                .filter_map(|id| reader.upload(*id).transpose());
+            let open = found.filter(|one| !one.as_ref().is_ok_and(|one| one.is_finished));
+            open.map(|one| Ok(one?.id)).collect()
+        })
+        .await
+    }
+}
+
+impl ServeAtLeader for ReadFile {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.reader().file(&self.0).map_err(damaged)
+    }
+}
+
+impl ServeAtLeader for ListFiles {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        read(leadership, move |reader| {
+            reader.files(&self.prefix, self.after.as_ref(), self.most as usize)
+        })
+        .await
+    }
+}
+
+impl ServeAtLeader for ReadFileUsage {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        Ok(FileUsage {
+            totals: leadership.reader().file_totals().map_err(damaged)?,
+            is_disk_full: leadership.context.files.is_disk_full(),
+            copy_failure: leadership.state.copy_failure.lock().clone(),
+        })
+    }
+}
+
+/// Why an upload's token is no longer honoured.
+fn refusal(leadership: &Leadership, upload: &Upload) -> Result<Option<FileRefusal>, Refused> {
+    if leadership.now() >= upload.expires_at {
+        return Ok(Some(FileRefusal::Expired));
+    }
+    let Some(uploader) = &upload.uploader else {
+        return Ok(None);
+    };
+    let record = leadership.identity(&Identity::device(uploader.device.clone()))?;
+    Ok(
+        match record.filter(|record| record.generation == uploader.generation) {
+            None => Some(FileRefusal::DeviceNotFound),
+            Some(record) => {
+                (record.status == Status::Disabled).then_some(FileRefusal::DeviceDisabled)
+            }
+        },
+    )
+}
+
+fn metrics(leadership: &Leadership) -> FileMetrics {
+    FileMetrics::new(leadership.context.hub.label(), leadership.partition())
+}
+
+/// Reads many rows on a blocking thread.
+async fn read<T: Send + 'static>(
+    leadership: &Leadership,
+    work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
+) -> Result<T, Refused> {
+    let reader = leadership.reader().clone();
+    let done = blocking::run(move || work(&reader)).await;
+    done.map_err(|_| Refused::Unknown)?.map_err(damaged)
+}

@@ -1,0 +1,176 @@
+//! Copies devices' files to the hub's object store, if it has one. The nodes drop their bytes afterwards.
+//!
+//! A file that fails is tried again in the next pass, without end, and holds up no other. No object is replaced or
+//! deleted, so neither a restored hub nor a second one in the same bucket can destroy anything.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use roost_model::ETag;
+use roost_model::document::FileStoreSettings;
+use roost_model::file::{ObjectRef, StoredFile};
+use roost_model::routing::{Failure, FailureKind};
+use roost_partition::{FileCommand, MarkFileCopied};
+
+use super::{metrics, read};
+use crate::leader::Leadership;
+use crate::node::files::notification_limits;
+use crate::node::sink::ObjectStore;
+use crate::wire::error::HubError;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+const PAGE_FILES: usize = 16;
+/// Each copy buffers one part of 8 MiB.
+const CONCURRENT_COPIES: usize = 4;
+
+/// Duty: passes over the files that wait, again and again.
+pub(crate) async fn copy_files(leadership: Leadership) {
+    let (mut cursor, mut backoff, mut has_failed) = (ETag(0), POLL_INTERVAL, false);
+    loop {
+        let settings = leadership.context.file_settings();
+        let page = next_page(&leadership, &settings, cursor).await;
+        let Some(last) = page.last() else {
+            if !std::mem::take(&mut has_failed) {
+                note_recovery(&leadership);
+                backoff = POLL_INTERVAL;
+            }
+            cursor = ETag(0);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        };
+        cursor = last.etag;
+        let results = copy_page(&leadership, &settings, page).await;
+        if let Some(failure) = results.iter().find_map(|result| result.as_ref().err()) {
+            has_failed = true;
+            note_failure(&leadership, failure);
+        }
+        if results.iter().any(Result::is_ok) {
+            backoff = POLL_INTERVAL;
+        } else if !results.is_empty() {
+            tokio::time::sleep(backoff).await;
+            backoff = MAX_BACKOFF.min(backoff * 2);
+        }
+    }
+}
+
+/// Empty if nothing is to be done, as while the endpoint is paused.
+async fn next_page(
+    leadership: &Leadership,
+    settings: &FileStoreSettings,
+    after: ETag,
+) -> Vec<StoredFile> {
+    let totals = leadership.reader().file_totals().unwrap_or_default();
+    let routing = leadership.context.routing().unwrap_or_default();
+    let endpoint = routing.document.endpoints.named(&settings.object_store);
+    let waiting = match endpoint {
+        _ if settings.object_store.is_empty() => totals.withheld_notifications,
+        Some((_, endpoint)) if endpoint.is_paused == Some(true) => 0,
+        _ => totals.uncopied_files,
+    };
+    if waiting == 0 {
+        return Vec::new();
+    }
+    let page = read(leadership, move |reader| {
+        reader.uncopied_files_after(after, PAGE_FILES)
+    });
+    page.await.unwrap_or_default()
+}
+
+async fn copy_page(
+    leadership: &Leadership,
+    settings: &FileStoreSettings,
+    mut page: Vec<StoredFile>,
+) -> Vec<Result<(), Failure>> {
+    let store = match settings.object_store.as_str() {
+        // The hub had a store when these were finished.
+        "" => {
+            page.retain(|file| file.withholds_notification);
+            None
+        }
+        name => match leadership.context.object_store(name).await {
+            Ok(store) => Some(store),
+            Err(failure) => return vec![Err(failure)],
+        },
+    };
+    let store = store.as_deref();
+    let copies = page
+        .into_iter()
+        .map(|file| Box::pin(copy_and_mark(leadership, settings, store, file)));
+    let copies = Vec::from_iter(copies);
+    futures::stream::iter(copies)
+        .buffered(CONCURRENT_COPIES)
+        .collect()
+        .await
+}
+
+async fn copy_and_mark(
+    leadership: &Leadership,
+    settings: &FileStoreSettings,
+    store: Option<&dyn ObjectStore>,
+    file: StoredFile,
+) -> Result<(), Failure> {
+    let mut object = None;
+    if let Some(store) = store {
+        let key = copy(leadership, store, &file).await?;
+        metrics(leadership).copied();
+        object = Some(ObjectRef {
+            endpoint: settings.object_store.clone(),
+            url: store.url(&key),
+            key,
+        });
+    }
+    let mark = MarkFileCopied {
+        name: file.name,
+        etag: file.etag,
+        object,
+        notifications: notification_limits(settings),
+    };
+    let marked = leadership.propose(FileCommand::MarkCopied(mark)).await;
+    marked
+        .map(drop)
+        .map_err(|refused| internal(HubError::from(refused)))
+}
+
+/// Gives the key under which the store has the file.
+async fn copy(
+    leadership: &Leadership,
+    objects: &dyn ObjectStore,
+    file: &StoredFile,
+) -> Result<String, Failure> {
+    let store = leadership.context.files.store().map_err(internal)?;
+    let body = async || {
+        let bytes = store.read(leadership.partition(), file.content, 0..file.content.size);
+        let unreadable = |error| internal(format!("{}: {error}", file.name));
+        bytes.await.map(|bytes| bytes.boxed()).map_err(unreadable)
+    };
+    let (plain, unique) = file.object_keys();
+    if let Some(plain) = plain
+        && objects.create(&plain, false, body().await?).await?
+    {
+        return Ok(plain);
+    }
+    objects.create(&unique, true, body().await?).await?;
+    Ok(unique)
+}
+
+fn internal(error: impl std::fmt::Display) -> Failure {
+    Failure::new(FailureKind::InternalError, error.to_string())
+}
+
+fn note_failure(leadership: &Leadership, failure: &Failure) {
+    let mut noted = leadership.state.copy_failure.lock();
+    if noted.is_none() {
+        let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
+        tracing::warn!(%hub, %partition, reason = failure.reason, "cannot copy files to the object store; they stay on the nodes until it works");
+    }
+    let since = noted.as_ref().map_or(leadership.now(), |(since, _)| *since);
+    *noted = Some((since, failure.reason.clone()));
+}
+
+fn note_recovery(leadership: &Leadership) {
+    if leadership.state.copy_failure.lock().take().is_some() {
+        let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
+        tracing::info!(%hub, %partition, "copies to the object store no longer fail");
+    }
+}

@@ -1,0 +1,147 @@
+//! Removes the uploads, notifications and files whose time is over, and publishes the partition's sums.
+
+use std::time::Duration;
+
+use roost_model::file::{FileCondition, FileTotals};
+use roost_model::{ETag, Timestamp};
+use roost_partition::{DeleteFile, ExpireUploads, FileCommand, FileMarks};
+
+use super::{metrics, read};
+use crate::leader::Leadership;
+use crate::node::files::FileMetrics;
+use crate::wire::error::{Refused, damaged};
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Sweeps overlap by this time, because clocks may be set back a little.
+const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
+/// Uploads or files that one entry removes.
+const BATCH: usize = 256;
+
+/// Where the next scans begin: before that there are only tombstones.
+#[derive(Default)]
+struct Cursors {
+    expiry: Timestamp,
+    age: ETag,
+}
+
+/// The series that this term has set. Dropping it zeroes them, because the next leader reports the same files.
+struct Published(Option<FileMetrics>);
+
+/// Duty: sweeps once a second.
+pub(crate) async fn sweep_files(leadership: Leadership) {
+    let (mut cursors, mut published) = (Cursors::default(), Published(None));
+    loop {
+        tokio::time::sleep(SWEEP_INTERVAL).await;
+        if let Err(refused) = sweep(&leadership, &mut cursors, &mut published).await {
+            tracing::debug!(?refused, "no files were swept by this leader");
+        }
+    }
+}
+
+async fn sweep(
+    leadership: &Leadership,
+    cursors: &mut Cursors,
+    published: &mut Published,
+) -> Result<(), Refused> {
+    let reader = leadership.reader();
+    let mut totals = reader.file_totals().map_err(damaged)?;
+    if totals == FileTotals::default()
+        && reader.file_marks().map_err(damaged)? == FileMarks::default()
+    {
+        return Ok(());
+    }
+    let settings = leadership.context.file_settings();
+    if settings.object_store.is_empty() {
+        totals.uncopied_files = 0;
+    }
+    let failure = leadership.state.copy_failure.lock().clone();
+    let failing_for = failure.map_or(Duration::ZERO, |(since, _)| leadership.now().since(since));
+    published.set(Some(metrics(leadership)), &totals, failing_for);
+
+    expire_uploads(
+        leadership,
+        settings.max_notification_deliveries,
+        &mut cursors.expiry,
+    )
+    .await?;
+    if settings.max_age.is_zero() || !leadership.context.cluster.may_drop_by_age() {
+        return Ok(());
+    }
+    let before = leadership.now().saturating_sub(settings.max_age);
+    delete_older(leadership, before, &mut cursors.age).await
+}
+
+async fn expire_uploads(
+    leadership: &Leadership,
+    max_deliveries: u8,
+    cursor: &mut Timestamp,
+) -> Result<(), Refused> {
+    loop {
+        let (from, now) = (*cursor, leadership.now());
+        let (uploads, has_spent) = read(leadership, move |reader| {
+            let has_spent =
+                reader.has_file_notification(|one| one.is_spent(now, max_deliveries))?;
+            Ok((reader.expired_uploads(from, now, BATCH)?, has_spent))
+        })
+        .await?;
+        if uploads.is_empty() && !has_spent {
+            *cursor = now.saturating_sub(CLOCK_OVERLAP);
+            return Ok(());
+        }
+        let expire = ExpireUploads {
+            uploads,
+            is_abort: false,
+            max_deliveries,
+        };
+        leadership.propose(FileCommand::Expire(expire)).await?;
+    }
+}
+
+async fn delete_older(
+    leadership: &Leadership,
+    before: Timestamp,
+    cursor: &mut ETag,
+) -> Result<(), Refused> {
+    loop {
+        let after = *cursor;
+        let mut old = read(leadership, move |reader| reader.files_after(after, BATCH)).await?;
+        old.truncate(
+            old.iter()
+                .take_while(|file| file.modified_at < before)
+                .count(),
+        );
+        let Some(last) = old.last().map(|file| file.etag) else {
+            return Ok(());
+        };
+        let deletions = old.into_iter().map(|file| {
+            FileCommand::Delete(DeleteFile {
+                name: file.name,
+                condition: FileCondition::Matches(file.etag),
+            })
+        });
+        leadership.propose_many(deletions).await?;
+        *cursor = last;
+    }
+}
+
+impl Published {
+    fn set(&mut self, series: Option<FileMetrics>, totals: &FileTotals, failing_for: Duration) {
+        if let Some(former) = self
+            .0
+            .take()
+            .filter(|former| Some(former) != series.as_ref())
+        {
+            former.set_totals(&FileTotals::default(), Duration::ZERO);
+        }
+        series
+            .iter()
+            .for_each(|series| series.set_totals(totals, failing_for));
+        self.0 = series;
+    }
+}
+
+impl Drop for Published {
+    fn drop(&mut self) {
+        self.set(None, &FileTotals::default(), Duration::ZERO);
+    }
+}

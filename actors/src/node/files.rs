@@ -1,0 +1,212 @@
+//! A node's part in a hub's files: its store of their bytes, and what it knows of its replicas.
+
+mod metrics;
+mod peers;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_cluster::Hub;
+use roost_cluster::rpc::Stream;
+use roost_files::FileStore;
+use roost_model::document::{DocumentKey, FileStoreSettings};
+use roost_model::routing::{Failure, FailureKind};
+use roost_model::{ETag, ErrorCode, Level, NodeId, PartitionId, Timestamp, UnitId};
+use roost_partition::NotificationLimits;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+pub(crate) use self::metrics::{FileMetrics, describe_metrics};
+use super::sink::{Confinement, Destination, ObjectStore};
+use super::{Context, ServeAtNode};
+use crate::wire::error::HubError;
+use crate::wire::files::{CheckFileReplica, FileUsage, HoldFiles, MissingFiles};
+use crate::wire::reply::ReplyPort;
+
+/// For a replica to catch up with its leader, and then for its repair to come to the newest file.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+/// Backups of one hub that may hold its files at once.
+const MAX_HOLDS: usize = 64;
+/// File notifications that wait in one partition.
+const MAX_WAITING_NOTIFICATIONS: u64 = 1_000_000;
+
+/// Where a node keeps the bytes of files.
+#[derive(Debug, Clone)]
+pub struct FileStorage {
+    /// Has a folder for each hub, named by its number.
+    pub dir: PathBuf,
+    pub options: roost_files::Options,
+}
+
+/// The state of one hub's files at this node.
+#[derive(Debug)]
+pub(crate) struct Files {
+    store: Result<FileStore, HubError>,
+    min_free_bytes: u64,
+    last_stamp: Mutex<u64>,
+    /// Of each hosted replica.
+    pub(crate) progress: watch::Sender<BTreeMap<PartitionId, RepairProgress>>,
+    /// When each hold ends.
+    holds: Mutex<BTreeMap<u64, Instant>>,
+    /// The last answers of the partitions' leaders, and when they were asked.
+    pub(crate) usage: tokio::sync::Mutex<Option<(Instant, Vec<FileUsage>)>>,
+}
+
+/// How far a replica has compared its disk with its rows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct RepairProgress {
+    pub(crate) checked: ETag,
+    pub(crate) missing: MissingFiles,
+}
+
+impl FileStorage {
+    /// The folder of a hub within a node's folder of files.
+    pub fn folder_of(dir: &Path, hub: UnitId) -> PathBuf {
+        dir.join(hub.0.to_string())
+    }
+}
+
+impl Files {
+    pub(super) fn open(hub: &Hub, storage: Option<&FileStorage>) -> Files {
+        let store = match storage {
+            None => Err(HubError::new(
+                ErrorCode::DefaultStorageEndpointNotConfigured,
+                "this node stores no files",
+            )),
+            Some(FileStorage { dir, options }) => {
+                let folder = FileStorage::folder_of(dir, hub.id());
+                let peers = Arc::new(peers::HubPeers(hub.clone()));
+                FileStore::open(&folder, peers, options.clone()).map_err(|error| {
+                    tracing::error!(folder = %folder.display(), %error, "cannot open the folder of files");
+                    HubError::unavailable("this node cannot open its folder of files")
+                })
+            }
+        };
+        Files {
+            store,
+            min_free_bytes: storage.map_or(0, |storage| storage.options.min_free_bytes),
+            progress: watch::Sender::default(),
+            holds: Mutex::default(),
+            last_stamp: Mutex::default(),
+            usage: Default::default(),
+        }
+    }
+
+    pub(crate) fn store(&self) -> Result<&FileStore, HubError> {
+        self.store.as_ref().map_err(HubError::clone)
+    }
+
+    pub(crate) fn is_disk_full(&self) -> bool {
+        let free = self.store.as_ref().ok().map(FileStore::free_bytes);
+        matches!(free, Some(Ok(free)) if free < self.min_free_bytes)
+    }
+
+    /// Orders the writes of one block: the cluster's time in microseconds, and never the same twice at this node.
+    pub(crate) fn next_stamp(&self, now: Timestamp) -> u64 {
+        let mut last = self.last_stamp.lock();
+        *last = now.as_millis().saturating_mul(1000).max(*last + 1);
+        *last
+    }
+
+    /// Whether a backup needs the bytes of files that have been deleted or replaced since it began.
+    pub(crate) fn is_held(&self) -> bool {
+        let now = Instant::now();
+        self.holds.lock().values().any(|until| now < *until)
+    }
+}
+
+impl Context {
+    /// Whether all nodes know files. Before that a hub has none.
+    pub(crate) fn has_file_level(&self) -> bool {
+        self.meta.borrow().level >= Level::DOCUMENTS
+    }
+
+    pub(crate) fn file_settings(&self) -> FileStoreSettings {
+        let meta = self.meta.borrow();
+        let stored = meta.document(self.hub.id(), &DocumentKey::of::<FileStoreSettings>(""));
+        stored
+            .and_then(|stored| stored.read().ok())
+            .unwrap_or_default()
+    }
+
+    /// Opens the object store of one of the hub's endpoints.
+    pub(crate) async fn object_store(&self, name: &str) -> Result<Arc<dyn ObjectStore>, Failure> {
+        let absent = |reason: String| Failure::new(FailureKind::NotFound, reason);
+        let routing = self.routing().unwrap_or_default();
+        let found = routing.document.endpoints.named(name);
+        let (kind, endpoint) =
+            found.ok_or_else(|| absent(format!("the hub has no endpoint {name}")))?;
+        let (Some(connector), Some(hub)) = (&self.node.connector, self.hub.name()) else {
+            return Err(absent("this node reaches no endpoints".to_owned()));
+        };
+        let destination = Destination {
+            hub,
+            partition: PartitionId(0),
+            kind,
+            endpoint: endpoint.clone(),
+            file_name: String::new(),
+        };
+        let confinement = (self.hub.id() != roost_cluster::FIRST_UNIT).then(|| Confinement {
+            nodes: self.node_addresses(),
+            identity: routing.identity(),
+            is_enforced: true,
+            ..Confinement::default()
+        });
+        connector
+            .open_object_store(&destination, confinement.as_ref())
+            .await
+    }
+}
+
+pub(crate) fn notification_limits(settings: &FileStoreSettings) -> NotificationLimits {
+    NotificationLimits {
+        ttl: settings.notification_ttl,
+        max_deliveries: settings.max_notification_deliveries,
+        max_waiting: MAX_WAITING_NOTIFICATIONS,
+    }
+}
+
+/// Serves the stream of another node's store.
+pub(crate) async fn serve_stream(context: Arc<Context>, from: NodeId, stream: Stream) {
+    if let Ok(store) = context.files.store() {
+        store.serve(from, peers::pipe(stream)).await;
+    }
+}
+
+/// Answers `None` if the replica cannot tell yet.
+impl ServeAtNode for CheckFileReplica {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let (Self(partition), node) = (self, Arc::clone(context));
+        let check = async move {
+            let mut replicas = node
+                .hub
+                .caught_up_replicas(&[partition], CHECK_TIMEOUT)
+                .await?;
+            let newest = replicas.pop()?.reader().file_marks().ok()?.last_etag;
+            let mut progress = node.files.progress.subscribe();
+            let reached = progress
+                .wait_for(|all| all.get(&partition).is_some_and(|one| one.checked >= newest));
+            let all = tokio::time::timeout(CHECK_TIMEOUT, reached)
+                .await
+                .ok()?
+                .ok()?;
+            Some(all.get(&partition)?.missing)
+        };
+        context.spawn(async move { reply.send(check.await) });
+    }
+}
+
+impl ServeAtNode for HoldFiles {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<()>) {
+        let (mut holds, now) = (context.files.holds.lock(), Instant::now());
+        holds.retain(|id, until| now < *until && *id != self.id);
+        if holds.len() < MAX_HOLDS {
+            holds.insert(self.id, now + self.duration);
+        }
+        drop(holds);
+        reply.send(());
+    }
+}

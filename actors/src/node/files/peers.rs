@@ -1,0 +1,56 @@
+//! Connects the store of files to the stores at other nodes, over the bulk lane.
+
+use std::io;
+
+use futures::future::BoxFuture;
+use roost_cluster::Hub;
+use roost_cluster::rpc::{Lane, Stream, StreamSender};
+use roost_files::{Peers, Pipe, Replicas};
+use roost_model::{NodeId, PartitionId};
+
+use crate::wire::stream::StreamPurpose;
+
+pub(super) struct HubPeers(pub(super) Hub);
+
+impl Peers for HubPeers {
+    fn me(&self) -> NodeId {
+        self.0.cluster().me()
+    }
+
+    /// The placement decides, because it names the nodes that stay. One that has left it keeps its bytes until they
+    /// have them, so any reachable node may hold something.
+    fn replicas(&self, partition: PartitionId) -> Replicas {
+        let cluster = self.0.cluster();
+        let meta = cluster.meta().borrow().clone();
+        let placed = meta.replicas(self.0.id(), partition).to_vec();
+        let is_reachable = |node: &NodeId| *node == cluster.me() || cluster.network().is_up(*node);
+        let others = meta.nodes.keys().copied();
+        let others = others.filter(|node| !placed.contains(node) && is_reachable(node));
+        Replicas {
+            all: placed.iter().copied().chain(others).collect(),
+            voters: vec![placed],
+        }
+    }
+
+    fn open(&self, node: NodeId) -> BoxFuture<'static, io::Result<Pipe>> {
+        let hub = self.0.clone();
+        Box::pin(async move {
+            let header = StreamPurpose::Files.header(PartitionId(0));
+            let stream = hub.open_on(node, Lane::Bulk, header).await;
+            stream.map(pipe).map_err(io::Error::other)
+        })
+    }
+}
+
+pub(super) fn pipe(stream: Stream) -> Pipe {
+    let (sender, mut receiver) = stream.split();
+    let sender = futures::sink::unfold(sender, |mut sender: StreamSender, message| async move {
+        let sent = sender.send(message).await;
+        sent.map(|()| sender).map_err(io::Error::other)
+    });
+    let receiver = futures::stream::poll_fn(move |cx| {
+        let polled = receiver.poll_recv(cx);
+        polled.map(|message| message.map_err(io::Error::other).transpose())
+    });
+    Pipe::new(sender, receiver)
+}

@@ -1,0 +1,132 @@
+//! Keeps the bytes of files on this node's disk in step with the rows of its replicas, whether they lead or not.
+//!
+//! | module | does |
+//! |---|---|
+//! | `repair` | fetches what a replica lacks, and finds damage |
+//! | `collect` | frees what no row names |
+//! | `hand_off` | frees a partition that has left this node, once its replicas have everything |
+//! | `erase` | frees the folders of deleted hubs |
+
+mod collect;
+mod erase;
+mod hand_off;
+mod repair;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_cluster::{PartitionHandle, blocking};
+use roost_files::FileStore;
+use roost_partition::{PartitionError, Reader};
+use tokio::task::JoinSet;
+
+use crate::node::Context;
+use crate::node::files::FileMetrics;
+use crate::wire::files::MissingFiles;
+use collect::Collector;
+pub(crate) use erase::erase_deleted_hubs;
+pub(crate) use hand_off::describe_incomplete;
+use repair::Repair;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// One hosted replica with the store of its bytes. Dropping it withdraws its reports.
+struct Replica {
+    context: Arc<Context>,
+    handle: PartitionHandle,
+    store: FileStore,
+}
+
+/// Looks after the files of every replica that this node hosts or has hosted.
+pub(crate) async fn maintain_files(context: Arc<Context>) {
+    if let Ok(store) = context.files.store() {
+        tokio::join!(
+            follow_replicas(&context, store),
+            hand_off::run(&context, store)
+        );
+    }
+}
+
+async fn follow_replicas(context: &Arc<Context>, store: &FileStore) {
+    let mut hosting = context.hub.hosting();
+    let (mut tasks, mut followed) = (JoinSet::new(), BTreeMap::new());
+    loop {
+        followed.retain(|_, task: &mut tokio::task::AbortHandle| !task.is_finished());
+        for handle in context.hub.partitions() {
+            followed.entry(handle.id()).or_insert_with(|| {
+                let (context, store) = (Arc::clone(context), store.clone());
+                tasks.spawn(
+                    Replica {
+                        context,
+                        handle,
+                        store,
+                    }
+                    .run(),
+                )
+            });
+        }
+        tokio::select! {
+            changed = hosting.changed() => if changed.is_err() { return },
+            // It may have been closed and opened again at once.
+            Some(_) = tasks.join_next() => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+impl Replica {
+    /// Ends when the replica is closed.
+    async fn run(self) {
+        let mut role = self.handle.role();
+        tokio::select! {
+            biased;
+            () = async { while role.changed().await.is_ok() {} } => {}
+            () = self.follow_rows() => {}
+            () = repair::scrub(&self) => {}
+        }
+    }
+
+    /// One task does both, so that no repair brings back what is being freed.
+    async fn follow_rows(&self) {
+        let (mut repair, mut collector) = (Repair::default(), Collector::default());
+        let mut is_failing = false;
+        loop {
+            let collected = collector.step(self).await;
+            let repaired = repair.step(self, &mut collector).await;
+            let result = collected.and(repaired);
+            if let Some(error) = result.as_ref().err().filter(|_| !is_failing) {
+                let (hub, partition) = (self.context.hub.label(), self.handle.id());
+                tracing::warn!(%hub, %partition, %error, "cannot maintain the files of a replica");
+            }
+            is_failing = result.is_err();
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Reads rows on a blocking thread.
+    async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
+    ) -> io::Result<T> {
+        let reader = self.handle.reader().clone();
+        blocking::run(move || work(&reader))
+            .await?
+            .map_err(io::Error::other)
+    }
+
+    fn metrics(&self) -> FileMetrics {
+        FileMetrics::new(self.context.hub.label(), self.handle.id())
+    }
+}
+
+impl Drop for Replica {
+    fn drop(&mut self) {
+        self.context.files.progress.send_modify(|all| {
+            let last = all.remove(&self.handle.id());
+            if last.is_some_and(|last| last.missing != MissingFiles::default()) {
+                self.metrics().set_missing(MissingFiles::default());
+            }
+        });
+    }
+}

@@ -1,0 +1,156 @@
+//! Frees the bytes that no row names: those of files that are gone, and blocks that were never listed.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use roost_model::file::{FileContent, UploadId};
+use roost_partition::{PartitionError, Reader};
+use tokio::time::Instant;
+
+use super::Replica;
+
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
+/// A walk over all folders takes at most one part in so many of the time.
+const WALK_DUTY_CYCLE: u32 = 30;
+/// A walk is repeated after this time even if nothing was released: a slow write may have ended after the last one.
+const WALK_INTERVAL: Duration = Duration::from_secs(3600);
+const TRIM_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct Collector {
+    last_walk: Option<Walk>,
+    /// Uploads that have a file, and may have further blocks.
+    untrimmed: BTreeSet<UploadId>,
+    last_trim: Option<Instant>,
+}
+
+#[derive(Clone, Copy)]
+struct Walk {
+    /// The partition's count of releases before it.
+    releases: u64,
+    ended: Instant,
+    took: Duration,
+}
+
+/// What the rows need of an upload's bytes.
+enum Need {
+    /// It is open.
+    Everything,
+    Only(FileContent),
+    Nothing,
+}
+
+impl Collector {
+    pub(super) async fn step(&mut self, replica: &Replica) -> io::Result<()> {
+        if self
+            .last_trim
+            .is_none_or(|last| last.elapsed() >= TRIM_INTERVAL)
+        {
+            let untrimmed = Vec::from_iter(self.untrimmed.iter().copied());
+            self.trim(replica, untrimmed).await?;
+            self.last_trim = Some(Instant::now());
+        }
+        let releases = replica
+            .handle
+            .reader()
+            .file_marks()
+            .map_err(io::Error::other)?
+            .releases;
+        let is_due = self
+            .last_walk
+            .is_none_or(|last| match last.releases == releases {
+                true => last.ended.elapsed() >= WALK_INTERVAL,
+                false => last.ended.elapsed() >= last.took * WALK_DUTY_CYCLE,
+            });
+        if is_due && !replica.context.files.is_held() {
+            self.walk(replica, releases).await?;
+        }
+        Ok(())
+    }
+
+    /// Trims the uploads of these contents, now or when they are finished.
+    pub(super) async fn trim_later(
+        &mut self,
+        replica: &Replica,
+        contents: Vec<FileContent>,
+    ) -> io::Result<()> {
+        let uploads = Vec::from_iter(contents.iter().map(|content| content.upload));
+        self.untrimmed.extend(&uploads);
+        self.trim(replica, uploads).await
+    }
+
+    /// Needs no read barrier: this replica has applied each upload's commit, and what follows an upload's end is final.
+    async fn trim(&mut self, replica: &Replica, uploads: Vec<UploadId>) -> io::Result<()> {
+        if uploads.is_empty() || replica.context.files.is_held() {
+            return Ok(());
+        }
+        for (upload, need) in replica.read(move |reader| needs(reader, uploads)).await? {
+            match need {
+                Need::Everything => continue,
+                Need::Only(content) => {
+                    let store = &replica.store;
+                    store
+                        .trim_upload(replica.handle.id(), upload, &[content])
+                        .await?;
+                }
+                Need::Nothing => {}
+            }
+            self.untrimmed.remove(&upload);
+        }
+        Ok(())
+    }
+
+    /// The folders are listed before the read barrier. An upload's start is committed before its first block is
+    /// written, so the rows then know every listed upload that is still needed.
+    async fn walk(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
+        let (hub, partition, begun) = (&replica.context.hub, replica.handle.id(), Instant::now());
+        let uploads = replica.store.uploads(partition).await?;
+        let mut took = begun.elapsed();
+        if !uploads.is_empty() {
+            if hub
+                .caught_up_replicas(&[partition], BARRIER_TIMEOUT)
+                .await
+                .is_none()
+            {
+                return Ok(());
+            }
+            let begun = Instant::now();
+            let uploads = uploads.into_iter().map(|(upload, _)| upload).collect();
+            let needs = replica.read(move |reader| needs(reader, uploads)).await?;
+            took += begun.elapsed();
+            for (upload, need) in needs {
+                if replica.context.files.is_held() {
+                    return Ok(());
+                }
+                if let Need::Nothing = need {
+                    replica.store.remove_upload(partition, upload).await?;
+                }
+            }
+        }
+        let ended = Instant::now();
+        self.last_walk = Some(Walk {
+            releases,
+            ended,
+            took,
+        });
+        Ok(())
+    }
+}
+
+/// Reads the upload before its file, because only an open upload can become one.
+fn needs(reader: &Reader, uploads: Vec<UploadId>) -> Result<Vec<(UploadId, Need)>, PartitionError> {
+    let need = |id| {
+        if reader.upload(id)?.is_some_and(|upload| !upload.is_finished) {
+            return Ok((id, Need::Everything));
+        }
+        let file = reader
+            .local_file(id)?
+            .filter(|file| file.content.upload == id);
+        Ok((
+            id,
+            file.map_or(Need::Nothing, |file| Need::Only(file.content)),
+        ))
+    };
+    uploads.into_iter().map(need).collect()
+}

@@ -1,0 +1,110 @@
+//! Keeps the bytes of a partition that has left this node until its replicas have every file.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_files::FileStore;
+use roost_model::{NodeId, PartitionId};
+
+use crate::ask;
+use crate::node::Context;
+use crate::wire::files::{CheckFileReplica, FilterOpenUploads, MissingFiles, ReadFileUsage};
+
+const HAND_OFF_INTERVAL: Duration = Duration::from_secs(3);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+const UPLOADS_PER_REQUEST: usize = 4096;
+
+pub(super) async fn run(context: &Arc<Context>, store: &FileStore) {
+    loop {
+        tokio::time::sleep(HAND_OFF_INTERVAL).await;
+        let all = (0..context.partition_count()).map(PartitionId);
+        if !context.has_file_level() || !all.into_iter().any(|id| has_left(context, id)) {
+            continue;
+        }
+        for partition in store.partitions().await.unwrap_or_default() {
+            if has_left(context, partition) && !context.files.is_held() {
+                hand_off(context, store, partition).await;
+            }
+        }
+    }
+}
+
+fn has_left(context: &Context, partition: PartitionId) -> bool {
+    let placed = placed(context, partition);
+    !placed.is_empty()
+        && !placed.contains(&context.cluster.me())
+        && context.hub.partition(partition).is_none()
+}
+
+fn placed(context: &Context, partition: PartitionId) -> Vec<NodeId> {
+    let meta = context.meta.borrow();
+    meta.replicas(context.hub.id(), partition).to_vec()
+}
+
+/// Asks for the open uploads first: any other has its last commit among those that the replicas then vouch for.
+async fn hand_off(context: &Arc<Context>, store: &FileStore, partition: PartitionId) -> Option<()> {
+    let uploads = store.uploads(partition).await.ok()?;
+    let uploads = Vec::from_iter(uploads.into_iter().map(|(upload, _)| upload));
+    let mut closed = Vec::new();
+    for page in uploads.chunks(UPLOADS_PER_REQUEST) {
+        let request = FilterOpenUploads(page.to_vec());
+        let open = ask::leader(context, partition, request, LEADER_TIMEOUT)
+            .await
+            .ok()?;
+        closed.extend(page.iter().filter(|upload| !open.contains(upload)));
+    }
+    for node in placed(context, partition) {
+        let missing = check(context, partition, node).await?;
+        (missing == MissingFiles::default()).then_some(())?;
+    }
+    if closed.len() == uploads.len() {
+        has_left(context, partition).then_some(())?;
+        return store.remove_partition(partition).await.ok();
+    }
+    for upload in closed {
+        has_left(context, partition).then_some(())?;
+        store.remove_upload(partition, upload).await.ok()?;
+    }
+    Some(())
+}
+
+async fn check(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    node: NodeId,
+) -> Option<MissingFiles> {
+    let answer = ask::node(
+        context,
+        node,
+        CheckFileReplica(partition),
+        ask::NODE_DEADLINE,
+    );
+    answer.await.ok().flatten()
+}
+
+/// Names the first of these replicas that lacks files which a reachable node has, or cannot tell.
+pub(crate) async fn describe_incomplete(
+    context: Arc<Context>,
+    replicas: Vec<(PartitionId, NodeId)>,
+) -> Option<String> {
+    context.has_file_level().then_some(())?;
+    let context = &context;
+    let checks = replicas.into_iter().map(|(partition, node)| async move {
+        let usage = ask::leader(context, partition, ReadFileUsage, LEADER_TIMEOUT).await;
+        if usage.is_ok_and(|usage| usage.totals.files == 0) {
+            return None;
+        }
+        let hub = context.hub.label();
+        match check(context, partition, node).await {
+            Some(MissingFiles { repairable: 0, .. }) => None,
+            Some(MissingFiles { repairable, .. }) => Some(format!(
+                "node {node} lacks {repairable} files of partition {partition} of {hub}"
+            )),
+            None => Some(format!(
+                "node {node} has not fetched all files of partition {partition} of {hub} yet"
+            )),
+        }
+    });
+    join_all(checks).await.into_iter().flatten().next()
+}

@@ -1,0 +1,171 @@
+//! Fetches the files that a replica lacks, because it was away, is new, or has met damage.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use roost_model::ETag;
+use roost_model::file::FileContent;
+use tokio::time::{Instant, sleep};
+
+use super::Replica;
+use super::collect::Collector;
+use crate::node::files::RepairProgress;
+use crate::wire::files::MissingFiles;
+
+const PAGE_FILES: usize = 256;
+const CONCURRENT_FETCHES: usize = 4;
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// Retries take at most one part in so many of the time.
+const RETRY_DUTY_CYCLE: u32 = 10;
+const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
+/// A small file counts as this many bytes.
+const SCRUB_MIN_BYTES: u64 = 128 << 10;
+/// Before the first pass of the scrub.
+const SCRUB_DELAY: Duration = Duration::from_secs(600);
+/// Between two passes.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+
+/// Follows the commits in their order, from the first one on after every start.
+#[derive(Default)]
+pub(super) struct Repair {
+    checked: ETag,
+    /// Each with whether a reachable node has it.
+    missing: BTreeMap<FileContent, bool>,
+    next_retry: Option<Instant>,
+}
+
+impl Repair {
+    pub(super) async fn step(
+        &mut self,
+        replica: &Replica,
+        collector: &mut Collector,
+    ) -> io::Result<()> {
+        let marks = replica
+            .handle
+            .reader()
+            .file_marks()
+            .map_err(io::Error::other)?;
+        while self.checked < marks.last_etag {
+            let after = self.checked;
+            let page = replica
+                .read(move |reader| reader.files_after(after, PAGE_FILES))
+                .await?;
+            let local = page.iter().filter(|file| file.object.is_none());
+            let contents = Vec::from_iter(local.map(|file| file.content));
+            self.fetch(replica, &contents).await;
+            collector.trim_later(replica, contents).await?;
+            self.checked = page.last().map_or(marks.last_etag, |file| file.etag);
+            self.publish(replica);
+        }
+        if !self.missing.is_empty() && self.next_retry.is_none_or(|due| due <= Instant::now()) {
+            let begun = Instant::now();
+            self.retry(replica).await?;
+            let pause = RETRY_INTERVAL.max(begun.elapsed() * RETRY_DUTY_CYCLE);
+            self.next_retry = Some(Instant::now() + pause);
+        }
+        self.publish(replica);
+        Ok(())
+    }
+
+    async fn retry(&mut self, replica: &Replica) -> io::Result<()> {
+        let missing = Vec::from_iter(self.missing.keys().copied());
+        let wanted = replica.read(move |reader| {
+            let mut wanted = Vec::new();
+            for content in missing {
+                let file = reader.local_file(content.upload)?;
+                wanted.extend(file.map(|file| file.content).filter(|now| *now == content));
+            }
+            Ok(wanted)
+        });
+        let wanted = wanted.await?;
+        self.missing
+            .retain(|content, _| wanted.binary_search(content).is_ok());
+        self.fetch(replica, &wanted).await;
+        Ok(())
+    }
+
+    async fn fetch(&mut self, replica: &Replica, contents: &[FileContent]) {
+        let fetches = contents
+            .iter()
+            .map(|content| Box::pin(fetch_one(replica, *content)));
+        let mut results =
+            futures::stream::iter(Vec::from_iter(fetches)).buffered(CONCURRENT_FETCHES);
+        while let Some((content, result)) = results.next().await {
+            let Err((error, is_repairable)) = result else {
+                self.missing.remove(&content);
+                continue;
+            };
+            if self.missing.is_empty() {
+                let (hub, partition) = (replica.context.hub.label(), replica.handle.id());
+                tracing::warn!(%hub, %partition, upload = %content.upload, %error, "this replica lacks a file, and cannot fetch it yet");
+            }
+            self.missing.insert(content, is_repairable);
+        }
+    }
+
+    fn publish(&self, replica: &Replica) {
+        let repairable = self.missing.values().filter(|is_held| **is_held).count() as u64;
+        let progress = RepairProgress {
+            checked: self.checked,
+            missing: MissingFiles {
+                repairable,
+                unavailable: self.missing.len() as u64 - repairable,
+            },
+        };
+        let all = &replica.context.files.progress;
+        let has_changed =
+            all.send_if_modified(|all| all.insert(replica.handle.id(), progress) != Some(progress));
+        if has_changed && self.checked != ETag(0) {
+            replica.metrics().set_missing(progress.missing);
+        }
+    }
+}
+
+/// A failure comes with whether a reachable node has the content.
+async fn fetch_one(
+    replica: &Replica,
+    content: FileContent,
+) -> (FileContent, Result<(), (roost_files::ReadError, bool)>) {
+    let (store, partition) = (&replica.store, replica.handle.id());
+    match store.ensure(partition, content).await {
+        Ok(_) => (content, Ok(())),
+        Err(error) => {
+            let holders = store.holders(partition, content).await;
+            (content, Err((error, !holders.is_empty())))
+        }
+    }
+}
+
+/// Reads all files slowly, so that damage is repaired while other replicas are sound. Never ends.
+pub(super) async fn scrub(replica: &Replica) {
+    sleep(SCRUB_DELAY).await;
+    let (store, partition) = (&replica.store, replica.handle.id());
+    let mut cursor = ETag(0);
+    loop {
+        let next = replica
+            .read(move |reader| reader.files_after(cursor, 1))
+            .await;
+        let Some(file) = next.ok().and_then(|mut page| page.pop()) else {
+            cursor = ETag(0);
+            sleep(SCRUB_INTERVAL).await;
+            continue;
+        };
+        cursor = file.etag;
+        let mut bytes = SCRUB_MIN_BYTES;
+        if file.object.is_none() {
+            bytes = bytes.max(file.content.size);
+            let verified = store.verify(partition, file.content).await;
+            let repaired = store.ensure(partition, file.content).await;
+            if let Err(error) = verified.and(repaired.map_err(io::Error::from)) {
+                let hub = replica.context.hub.label();
+                tracing::warn!(%hub, name = %file.name, %error, "cannot verify this replica's copy of a file");
+            }
+        }
+        sleep(Duration::from_secs_f64(
+            bytes as f64 / SCRUB_BYTES_PER_SECOND as f64,
+        ))
+        .await;
+    }
+}

@@ -1,0 +1,76 @@
+//! Requests about files. Their bytes travel in streams of their own.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_model::file::{FileName, FileRefusal, FileTotals, StoredFile, Upload, UploadId};
+use roost_model::{PartitionId, Timestamp};
+use roost_partition::FileCommand;
+
+/// Proposes a command.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ChangeFiles(pub(crate) FileCommand);
+
+/// Reads an upload with the present file of its name.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadUpload(pub(crate) UploadId);
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct UploadView {
+    pub(crate) upload: Upload,
+    pub(crate) file: Option<StoredFile>,
+    /// Why its token is no longer honoured.
+    pub(crate) refusal: Option<FileRefusal>,
+}
+
+/// Asks which of these uploads may still be committed.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct FilterOpenUploads(pub(crate) Vec<UploadId>);
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadFile(pub(crate) FileName);
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListFiles {
+    pub(crate) prefix: String,
+    pub(crate) after: Option<FileName>,
+    pub(crate) most: u32,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadFileUsage;
+
+/// A leader's report on its partition's files.
+#[derive(Debug, Clone, Default, Encode, Decode)]
+pub(crate) struct FileUsage {
+    pub(crate) totals: FileTotals,
+    pub(crate) is_disk_full: bool,
+    /// Since when and why copies to the object store fail.
+    pub(crate) copy_failure: Option<(Timestamp, String)>,
+}
+
+/// Asks a node whether its replica has the bytes of all files that were committed before.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CheckFileReplica(pub(crate) PartitionId);
+
+/// The files that a replica lacks.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct MissingFiles {
+    /// A reachable node has these.
+    pub repairable: u64,
+    /// No reachable node has these.
+    pub unavailable: u64,
+}
+
+/// Keeps a node from freeing the bytes of any file for a while. A duration of zero ends the hold.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct HoldFiles {
+    pub(crate) id: u64,
+    pub(crate) duration: Duration,
+}
+
+impl ChangeFiles {
+    pub(super) fn is_idempotent(&self) -> bool {
+        self.0.is_idempotent()
+    }
+}

@@ -1,0 +1,33 @@
+//! A link on which a back end receives from one of the hub's queues: feedback, or file notifications.
+
+use std::collections::HashMap;
+
+use roost_model::LockToken;
+
+/// The state of such a link.
+#[derive(Debug)]
+pub(crate) struct QueueLink {
+    pub(crate) queue: ServiceQueue,
+    /// Whether a poll is under way.
+    pub(crate) is_polling: bool,
+    /// Messages in the client's hands, by the tokens of their deliveries.
+    pub(crate) open: HashMap<u64, LockToken>,
+    pub(crate) next_token: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ServiceQueue {
+    Feedback,
+    FileNotifications,
+}
+
+impl QueueLink {
+    pub(crate) fn new(queue: ServiceQueue) -> Self {
+        Self {
+            queue,
+            is_polling: false,
+            open: HashMap::new(),
+            next_token: 0,
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! An endpoint's object store as the place to which devices' uploads are copied.
+
+use std::io;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use object_store::ObjectStoreExt as _;
+use object_store::path::Path;
+use roost_actors::sink::ObjectStore;
+use roost_model::routing::{Endpoint, Failure, FailureKind};
+
+use super::client::MAX_RANGE_BYTES;
+use super::object::failure;
+use super::store::OpenStore;
+use crate::failure::transient;
+
+/// For one request with its retries. A part has 8 MiB.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) struct Bucket {
+    pub(super) store: OpenStore,
+    /// Empty, or ending with a slash.
+    pub(super) prefix: String,
+    /// For the secrets to mask.
+    pub(super) endpoint: Endpoint,
+}
+
+impl Bucket {
+    async fn request<T>(
+        &self,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let silent = |_| {
+            Failure::new(
+                FailureKind::Timeout,
+                format!("no answer within {REQUEST_TIMEOUT:?}"),
+            )
+        };
+        let answer = tokio::time::timeout(REQUEST_TIMEOUT, work)
+            .await
+            .map_err(silent)?;
+        answer.map_err(|failed| Failure::new(failed.kind, self.endpoint.redact(&failed.reason)))
+    }
+
+    fn path(&self, key: &str) -> Result<Path, Failure> {
+        Path::parse(format!("{}{key}", self.prefix)).map_err(transient)
+    }
+}
+
+impl ObjectStore for Bucket {
+    fn create<'a>(
+        &'a self,
+        key: &'a str,
+        is_unique: bool,
+        mut body: BoxStream<'static, io::Result<Bytes>>,
+    ) -> BoxFuture<'a, Result<bool, Failure>> {
+        Box::pin(async move {
+            let path = self.path(key)?;
+            // This spares sending a large file in vain. The write has a condition of its own.
+            if self
+                .request(async { Ok(self.store.objects.head(&path).await.is_ok()) })
+                .await?
+            {
+                return Ok(false);
+            }
+            let mut upload = self.store.upload(path.as_ref())?;
+            while let Some(bytes) = body.try_next().await.map_err(transient)? {
+                self.request(upload.write(&bytes)).await?;
+            }
+            self.request(upload.publish(is_unique)).await
+        })
+    }
+
+    fn read<'a>(
+        &'a self,
+        key: &'a str,
+        range: Range<u64>,
+    ) -> BoxFuture<'a, Result<Bytes, Failure>> {
+        Box::pin(self.request(async move {
+            let range = range.start..range.end.min(range.start + MAX_RANGE_BYTES as u64);
+            let bytes = self
+                .store
+                .objects
+                .get_range(&self.path(key)?, range.clone())
+                .await;
+            let bytes = Some(bytes.map_err(failure)?);
+            let whole = bytes.filter(|bytes| bytes.len() as u64 == range.end - range.start);
+            whole.ok_or_else(|| {
+                Failure::new(FailureKind::NotFound, "the object is shorter than the file")
+            })
+        }))
+    }
+
+    fn url(&self, key: &str) -> String {
+        let mut url = self.store.service.clone();
+        if let Ok(mut path) = url.path_segments_mut() {
+            let folders = self.prefix.split_terminator('/');
+            path.pop_if_empty()
+                .push(&self.store.bucket)
+                .extend(folders)
+                .extend(key.split('/'));
+        }
+        url.into()
+    }
+}
+
+impl std::fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Bucket({})", self.url(""))
+    }
+}
