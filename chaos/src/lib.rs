@@ -17,5 +17,6 @@ mod publish;
 pub mod routes;
 pub mod sim;
 pub mod upgrade;
+mod uploads;
 
 pub use publish::publish;

@@ -15,8 +15,9 @@ use super::ledger::Ledger;
 use super::sdk::SdkDevices;
 use super::stage::{Stage, Turns};
 use super::workload::feedback::{self, Feedback};
-use super::workload::{access, desired, entry, message, method, read, swap, takeover};
+use super::workload::{access, desired, entry, message, method, read, swap, takeover, upload};
 use crate::harness::{Fleet, Patience, ServiceClient, Trust, until};
+use crate::uploads::Uploads;
 
 /// Unconditional writers of one device's desired properties; there are as many conditional ones.
 const WRITERS: usize = 2;
@@ -30,6 +31,7 @@ const FEEDBACK: Duration = Duration::from_millis(100);
 const ENTRY: Duration = Duration::from_millis(300);
 const TAKEOVER: Duration = Duration::from_secs(2);
 const ACCESS: Duration = Duration::from_secs(1);
+const UPLOAD: Duration = Duration::from_secs(1);
 const VISIT: Duration = Duration::from_millis(200);
 /// A node that stands still grants no session; the next one is tried then.
 const CONNECT: Duration = Duration::from_secs(5);
@@ -44,6 +46,7 @@ pub(super) struct Crew {
     /// The same for devices whose device side is the Python SDK.
     pub(super) sdk_ledgers: Vec<Arc<Ledger>>,
     pub(super) feedback: Arc<Feedback>,
+    pub(super) uploads: Arc<Uploads>,
     pub(super) nodes: Arc<[ServiceClient]>,
     stage: watch::Sender<Stage>,
     /// They end when it is time to rest.
@@ -68,6 +71,7 @@ impl Crew {
             ledgers: Vec::new(),
             sdk_ledgers: Vec::new(),
             feedback: Arc::default(),
+            uploads: Arc::default(),
             nodes: services?.into(),
             stage: watch::Sender::new(Stage::Work),
             workers: JoinSet::new(),
@@ -144,6 +148,9 @@ impl Crew {
         let reads = read::read(Arc::clone(&ledger), self.back_end(turn), self.turns(READ));
         self.workers.spawn(reads);
         self.address(&ledger, turn);
+        let (uploads, device) = (Arc::clone(&self.uploads), ledger.device.clone());
+        let (back_end, turns) = (self.back_end(turn), self.turns(UPLOAD));
+        self.workers.spawn(upload::write(uploads, device, back_end, turns));
 
         let (stage, turns) = (self.stage.subscribe(), self.turns(TAKEOVER));
         let contend = takeover::contend(Arc::clone(&ledger), rival, rivals_topic, turns, stage);

@@ -70,6 +70,8 @@ pub struct Evidence {
     pub revocations: u64,
     /// Acknowledged messages of SDKs.
     pub sdk_messages: u64,
+    /// Acknowledged uploads of files.
+    pub uploads: u64,
     /// Replicas of partitions that were compared in the end.
     pub replicas: u64,
 }
@@ -172,6 +174,7 @@ impl Evidence {
             takeovers: self.takeovers + other.takeovers,
             revocations: self.revocations + other.revocations,
             sdk_messages: self.sdk_messages + other.sdk_messages,
+            uploads: self.uploads + other.uploads,
             replicas: self.replicas + other.replicas,
         }
     }
@@ -215,6 +218,7 @@ impl fmt::Display for Report {
             takeovers,
             revocations,
             sdk_messages,
+            uploads,
             replicas,
             ..
         } = self.evidence;
@@ -236,7 +240,7 @@ impl fmt::Display for Report {
             f,
             "{takeovers} sessions taken over; {revocations} devices disabled; {sdk_messages} messages of SDKs"
         )?;
-        writeln!(f, "{replicas} replicas compared")?;
+        writeln!(f, "{uploads} files uploaded; {replicas} replicas compared")?;
         let Findings {
             acked,
             stored,

@@ -12,6 +12,7 @@ use super::invariant::{self, Facts};
 use super::nemesis::Hit;
 use super::operation::Operation;
 use super::report::{Excuse, Report};
+use super::workload::upload;
 use crate::harness::{Fleet, Patience};
 use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
 
@@ -168,6 +169,8 @@ impl Crew {
             };
             report.add(&facts, invariant::check(&facts));
         }
+        report.add_broken(upload::audit(&self.uploads, &self.nodes).await?);
+        report.evidence.uploads = self.uploads.acknowledgements();
         let nothing = History::of(&[]);
         for ledger in &self.sdk_ledgers {
             let telemetry = read.telemetry.remove(ledger.device.as_str());

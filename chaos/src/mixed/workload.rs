@@ -10,3 +10,4 @@ pub(super) mod method;
 pub(super) mod read;
 pub(super) mod swap;
 pub(super) mod takeover;
+pub(super) mod upload;

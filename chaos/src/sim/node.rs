@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use roost_actors::sink::Connector;
-use roost_actors::{ActorSystem, Hubs, Timings};
+use roost_actors::{ActorSystem, FileStorage, Hubs, Timings};
 use roost_cluster::{
     Cluster, ClusterSettings, NewUnit, PartitionHandle, Storage, StorageConfig, blocking,
 };
@@ -30,6 +30,8 @@ use super::random::Random;
 const CACHE_BYTES: usize = 4 << 20;
 /// The folder of the image that a rollback puts back.
 const IMAGE: &str = "image";
+/// The folder of uploaded files. A crash loses nothing of it.
+const FILES: &str = "files";
 const STEP: Duration = Duration::from_millis(1);
 
 /// A node, running or not.
@@ -211,7 +213,7 @@ impl SimNode {
         let refused = Arc::new(OnceLock::new());
         let starting = start(
             self.plan.clone(),
-            storage.clone(),
+            (storage.clone(), self.folder.join(FILES)),
             self.network.clone(),
             self.clock.clone(),
             Arc::clone(&services),
@@ -428,7 +430,7 @@ impl fmt::Debug for SimNode {
 
 async fn start(
     plan: NodePlan,
-    storage: Storage,
+    (storage, dir): (Storage, PathBuf),
     network: SimNetwork,
     clock: NodeClock,
     services: Arc<OnceLock<Services>>,
@@ -437,7 +439,14 @@ async fn start(
     let transport = Arc::new(network.bind(node));
     let cluster =
         Cluster::launch_on(storage, plan.config, transport, Arc::new(clock), plan.unit).await?;
-    let hubs = Hubs::start(cluster, plan.timings, plan.connector);
+    let options = roost_files::Options {
+        min_free_bytes: 0,
+        run_blocking: |operation| Box::pin(blocking::run(operation)),
+        sync: false,
+        ..Default::default()
+    };
+    let files = Some(FileStorage { dir, options });
+    let hubs = Hubs::start_with_files(cluster, plan.timings, plan.connector, files);
     let system = hubs.first();
     let edge = Edge::for_hubs(&hubs, plan.hub);
     let offered = Services {

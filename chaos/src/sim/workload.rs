@@ -7,6 +7,7 @@ mod access;
 mod certificates;
 mod deliveries;
 mod fence;
+mod files;
 mod isolation;
 mod messages;
 mod methods;
@@ -35,6 +36,7 @@ use super::history::{Access, Call, History, Open, Outcome, Register, Value};
 use super::node::{Services, SimNode};
 use super::random::Random;
 use super::world::{HUB, SECOND_HUB, World};
+use crate::uploads::Uploads;
 pub(super) use messages::number;
 pub(super) use probe::Probes;
 
@@ -66,6 +68,9 @@ struct Shared {
     hub: UnitId,
     history: History,
     devices: Mutex<Vec<Device>>,
+    uploads: Uploads,
+    /// What clients have found when they read their files back.
+    file_breaches: Mutex<Vec<String>>,
     stopping: watch::Sender<bool>,
     /// Values are told apart by their numbers, over all clients.
     next_value: AtomicU64,
@@ -101,6 +106,8 @@ impl Workload {
             hub,
             history,
             devices: Mutex::default(),
+            uploads: Uploads::default(),
+            file_breaches: Mutex::default(),
             stopping: watch::Sender::new(false),
             next_value: AtomicU64::new(u64::from(hub.0 - FIRST_UNIT.0) * VALUES_PER_HUB + 1),
             clients: AtomicU64::new(0),
@@ -229,6 +236,7 @@ impl Workload {
         node.spawn(messages::fetch(self.client(services)));
         node.spawn(messages::read_feedback(self.client(services), false));
         node.spawn(deliveries::run(self.client(services)));
+        node.spawn(files::run(self.client(services)));
     }
 
     /// Lets every client end with what it is at.

@@ -179,6 +179,8 @@ impl Hub {
             )
             .await?;
             owner.send_message(&id, &[], b"on".to_vec()).await?;
+            let put = owner.authorized(Method::PUT, &file_path(number));
+            put.body(file_bytes(number)).send().await?.error_for_status()?;
         }
         // The next sweep makes it a dead letter, with feedback.
         let expired = [
@@ -253,6 +255,9 @@ impl Hub {
             let queue = format!("/devices/lamp-{number}/messages/queue");
             contents.insert(queue.clone(), get(&owner, &queue).await?);
             contents.insert(format!("lamp-{number}"), device(&owner, number).await?);
+            let file = owner.authorized(Method::GET, &file_path(number));
+            let bytes = file.send().await?.error_for_status()?.bytes().await?;
+            ensure!(bytes == file_bytes(number), "file {number} has changed");
         }
         for partition in 0..PARTITIONS {
             for event in owner.events(partition, 0).await? {
@@ -288,6 +293,17 @@ pub(crate) type Contents = BTreeMap<String, Value>;
 const CHECKPOINT: &str = "/messages/events/consumerGroups/boards/partitions/0/checkpoint";
 const DEAD_LETTERS: &str = "/devices/lamp-0/messages/deadletters";
 const FEEDBACK: &str = "/messages/serviceBound/feedback";
+
+fn file_path(number: usize) -> String {
+    format!("/admin/files/lamp-{number}/tür.log")
+}
+
+/// One is empty, and one has several chunks.
+fn file_bytes(number: usize) -> Vec<u8> {
+    let lines = if number == 1 { 30_000 } else { number };
+    let line = |line| format!("{number}: {line}\n").into_bytes();
+    (0..lines).flat_map(line).collect()
+}
 
 /// Receives a batch of feedback, and gives it back.
 async fn peek_feedback(owner: &ServiceClient) -> anyhow::Result<Value> {

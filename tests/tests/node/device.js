@@ -112,18 +112,11 @@ main(async (given) => {
     'id-reject': 'Rejected',
     'id-abandon': 'Success',
   });
-  // Devices cannot upload files yet: the link is there, and nothing comes.
-  const files = await new Promise((resolve, reject) => {
-    kind.getFileNotificationReceiver((error, found) => (error ? reject(error) : resolve(found)));
-  });
-  const trouble = [];
-  for (const event of ['message', 'errorReceived']) files.on(event, (what) => trouble.push(what));
   await messages(device, kind, id);
   const registry = service.Registry.fromConnectionString(owner);
   await twin(device, registry, id);
   await methods(device, kind, id);
   await heard;
-  assert.deepStrictEqual(trouble, []);
   await kind.close();
   await device.close();
 });

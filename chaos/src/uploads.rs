@@ -1,0 +1,89 @@
+//! The files that clients have uploaded, and what a hub may hold of them. The simulation and the real runs share it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+
+/// The versions of each name, by the numbers of their contents. `None` is no file. A name has one writer.
+#[derive(Debug, Default)]
+pub(crate) struct Uploads(Mutex<BTreeMap<String, Versions>>);
+
+#[derive(Debug, Default)]
+struct Versions {
+    acknowledged: Option<u64>,
+    /// Writes without an answer. Each may still take effect.
+    unknown: BTreeSet<Option<u64>>,
+    acknowledgements: u64,
+}
+
+/// The bytes of a version. Every fifth has several chunks.
+pub(crate) fn content(number: u64) -> Vec<u8> {
+    let words = match number % 5 {
+        0 => 35_000,
+        _ => 1 + number % 97,
+    };
+    let word = |index: u64| (number ^ (index << 32)).to_le_bytes();
+    (0..words).flat_map(word).collect()
+}
+
+impl Uploads {
+    /// Is called before the request that commits or deletes.
+    pub(crate) fn begin(&self, name: &str, version: Option<u64>) {
+        let mut names = self.0.lock();
+        names.entry(name.to_owned()).or_default().unknown.insert(version);
+    }
+
+    pub(crate) fn acknowledge(&self, name: &str, version: Option<u64>) {
+        let mut names = self.0.lock();
+        let versions = names.entry(name.to_owned()).or_default();
+        versions.acknowledged = version;
+        versions.acknowledgements += 1;
+        // An earlier deletion may still be under way.
+        if version.is_some() {
+            versions.unknown.remove(&version);
+        }
+    }
+
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.0.lock().keys().cloned().collect()
+    }
+
+    pub(crate) fn acknowledgements(&self) -> u64 {
+        self.0.lock().values().map(|one| one.acknowledgements).sum()
+    }
+
+    /// Names the breach if a read has given neither the last acknowledged version nor one of unknown outcome.
+    pub(crate) fn check(&self, name: &str, read: Option<&[u8]>) -> Option<String> {
+        let names = self.0.lock();
+        let versions = names.get(name)?;
+        let mut possible = versions.unknown.iter().chain([&versions.acknowledged]);
+        if possible.any(|version| version.map(content).as_deref() == read) {
+            return None;
+        }
+        let (size, first) = (read.map(<[u8]>::len), read.and_then(<[u8]>::first_chunk));
+        let number = first.copied().map(u64::from_le_bytes);
+        Some(format!(
+            "file {name} has {size:?} bytes that begin with {number:?}; expected {versions:?}"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_an_old_and_a_cut_file_are_found() {
+        let uploads = Uploads::default();
+        for version in [Some(1), Some(5)] {
+            uploads.begin("a", version);
+            uploads.acknowledge("a", version);
+        }
+        uploads.begin("a", Some(3));
+        let is_sound = |read: Option<&[u8]>| uploads.check("a", read).is_none();
+        assert!(is_sound(Some(&content(5))) && is_sound(Some(&content(3))));
+        assert!(!is_sound(None));
+        assert!(!is_sound(Some(&content(1))));
+        assert!(!is_sound(Some(&content(5)[..1000])));
+    }
+}
