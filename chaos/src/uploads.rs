@@ -30,7 +30,11 @@ impl Uploads {
     /// Is called before the request that commits or deletes.
     pub(crate) fn begin(&self, name: &str, version: Option<u64>) {
         let mut names = self.0.lock();
-        names.entry(name.to_owned()).or_default().unknown.insert(version);
+        names
+            .entry(name.to_owned())
+            .or_default()
+            .unknown
+            .insert(version);
     }
 
     pub(crate) fn acknowledge(&self, name: &str, version: Option<u64>) {

@@ -107,3 +107,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "events of {{ $labels.hub }} expire before they are delivered to {{ $labels.endpoint }}"
+      - alert: RoostFilesMissing
+        expr: sum by (hub) (roost_files_missing) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "replicas of {{ $labels.hub }} lack files; `roost files status` names them"
+      - alert: RoostObjectStoreFails
+        expr: max by (hub) (roost_file_copy_failing_seconds) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: "files of {{ $labels.hub }} wait for its object store; `roost files status` says why"

@@ -165,6 +165,15 @@ impl HubClient {
         Ok(first.chain(pieces).map_err(io::Error::other).boxed())
     }
 
+    pub(super) fn require_file_level(&self) -> Result<(), HubError> {
+        if self.context.has_file_level() {
+            return Ok(());
+        }
+        let reason =
+            "the hub stores files once all nodes are upgraded: run `roost cluster upgrade`";
+        Err(HubError::new(ErrorCode::GenericConflict, reason))
+    }
+
     fn partition_of_file(&self, name: &FileName) -> Result<PartitionId, HubError> {
         match self.partition_count() {
             0 => Err(self.context.absent()),
@@ -178,11 +187,7 @@ impl HubClient {
         partition: PartitionId,
         command: FileCommand,
     ) -> Result<FileOutcome, FileError> {
-        if !self.context.has_file_level() {
-            let reason =
-                "the hub stores files once all nodes are upgraded: run `roost cluster upgrade`";
-            return Err(HubError::new(ErrorCode::GenericConflict, reason).into());
-        }
+        self.require_file_level()?;
         let (give_up, may_repeat) = (Instant::now() + ELECTION_TIMEOUT, command.is_idempotent());
         loop {
             match self.ask(partition, ChangeFiles(command.clone())).await {

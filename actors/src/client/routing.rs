@@ -40,6 +40,9 @@ impl HubClient {
         document: Routing,
         precondition: Precondition,
     ) -> Result<Arc<HubRouting>, HubError> {
+        if writes_own_files(&document) {
+            self.require_file_level()?;
+        }
         let unit = self.context.hub.id();
         let version = |meta: &MetaState| meta.routing.get(&unit).map(|routing| routing.etag);
         let prepare = || {
@@ -107,4 +110,11 @@ impl HubClient {
             checked.map_err(InvalidRouting::about("endpoint", &endpoint.name))
         })
     }
+}
+
+/// Whether an endpoint is `hub://`, which older nodes do not know.
+fn writes_own_files(document: &Routing) -> bool {
+    let endpoints = document.endpoints.iter();
+    let mut urls = endpoints.flat_map(|(_, endpoint)| endpoint.urls().unwrap_or_default());
+    urls.any(|url| url.scheme() == "hub")
 }

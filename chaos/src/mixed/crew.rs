@@ -150,7 +150,8 @@ impl Crew {
         self.address(&ledger, turn);
         let (uploads, device) = (Arc::clone(&self.uploads), ledger.device.clone());
         let (back_end, turns) = (self.back_end(turn), self.turns(UPLOAD));
-        self.workers.spawn(upload::write(uploads, device, back_end, turns));
+        self.workers
+            .spawn(upload::write(uploads, device, back_end, turns));
 
         let (stage, turns) = (self.stage.subscribe(), self.turns(TAKEOVER));
         let contend = takeover::contend(Arc::clone(&ledger), rival, rivals_topic, turns, stage);

@@ -180,7 +180,10 @@ impl Hub {
             .await?;
             owner.send_message(&id, &[], b"on".to_vec()).await?;
             let put = owner.authorized(Method::PUT, &file_path(number));
-            put.body(file_bytes(number)).send().await?.error_for_status()?;
+            put.body(file_bytes(number))
+                .send()
+                .await?
+                .error_for_status()?;
         }
         // The next sweep makes it a dead letter, with feedback.
         let expired = [

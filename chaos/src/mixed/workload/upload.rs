@@ -33,7 +33,8 @@ pub(in crate::mixed) async fn write(
         let Outcome::Acked(Answer { body: place, .. }) = start.await else {
             continue;
         };
-        let [name, token] = ["blobName", "sasToken"].map(|key| place[key].as_str().unwrap_or_default());
+        let [name, token] =
+            ["blobName", "sasToken"].map(|key| place[key].as_str().unwrap_or_default());
         uploads.begin(name, Some(number));
         let is_stored = put(&mut back_end, &format!("/files/{name}{token}"), number).await;
         if is_stored {
@@ -41,7 +42,10 @@ pub(in crate::mixed) async fn write(
         }
         let report = json!({"correlationId": place["correlationId"], "isSuccess": is_stored});
         let path = format!("{path}/notifications");
-        retry(&mut back_end, |node| node.authorized(Method::POST, &path).json(&report)).await;
+        retry(&mut back_end, |node| {
+            node.authorized(Method::POST, &path).json(&report)
+        })
+        .await;
     }
 }
 
@@ -49,13 +53,20 @@ async fn put(back_end: &mut BackEnd, url: &str, number: u64) -> bool {
     let (bytes, mut list) = (content(number), "<BlockList>".to_owned());
     for (id, block) in BLOCK_IDS.iter().zip(bytes.chunks(bytes.len().div_ceil(3))) {
         let url = format!("{url}&comp=block&blockid={id}");
-        if !retry(back_end, |node| node.request(Method::PUT, &url).body(block.to_vec())).await {
+        if !retry(back_end, |node| {
+            node.request(Method::PUT, &url).body(block.to_vec())
+        })
+        .await
+        {
             return false;
         }
         list.extend(["<Latest>", id, "</Latest>"]);
     }
     let (url, list) = (format!("{url}&comp=blocklist"), list + "</BlockList>");
-    retry(back_end, |node| node.request(Method::PUT, &url).body(list.clone())).await
+    retry(back_end, |node| {
+        node.request(Method::PUT, &url).body(list.clone())
+    })
+    .await
 }
 
 /// Whether one of the nodes has acknowledged the request.

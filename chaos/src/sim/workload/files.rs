@@ -34,7 +34,10 @@ pub(super) async fn run(mut client: Client) {
             client.shared.uploads.begin(&name, version);
             match version {
                 Some(number) => upload(&hub, &device, &blob, content(number), in_blocks).await?,
-                None => hub.delete_file(&FileName::parse(&name)?, FileCondition::None).await?,
+                None => {
+                    hub.delete_file(&FileName::parse(&name)?, FileCondition::None)
+                        .await?
+                }
             }
             client.shared.uploads.acknowledge(&name, version);
             let breach = check(&hub, &client.shared, &name).await?;

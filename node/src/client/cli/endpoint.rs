@@ -16,6 +16,7 @@ Examples:
   roost endpoint create http alarms --url https://example.com/hook --signing-key @hook.key
   roost endpoint create postgresql db --url postgresql://roost@db/iot --password @pw --table events
   roost endpoint create kafka stream --url kafka://broker:9092 --topic telemetry
+  roost endpoint create objects own --url hub://archive
   roost endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 60
   roost endpoint list                           health, and how much waits
   roost endpoint show db                        its last error and its latest dead letters

@@ -104,7 +104,7 @@ impl EndpointKind {
                 &["measurement", "username", "password", "token"],
             ),
             Self::Objects => (
-                &["s3", "gs", "folder"],
+                &["s3", "gs", "folder", "hub"],
                 &["url"],
                 &[
                     "serviceUrl",
