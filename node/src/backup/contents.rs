@@ -205,14 +205,11 @@ impl fmt::Display for Backup {
             } else {
                 ""
             };
-            (
-                "endpoint",
-                format!(
-                    "{} to {}{paused}",
-                    endpoint.name,
-                    listed(endpoint.servers())
-                ),
-            )
+            let target = match endpoint.servers() {
+                servers if servers.is_empty() => endpoint.url.clone().unwrap_or_default(),
+                servers => listed(servers),
+            };
+            ("endpoint", format!("{} to {target}{paused}", endpoint.name))
         });
         let mut further = lists
             .into_iter()

@@ -33,27 +33,29 @@ const ORIGIN: Timestamp = Timestamp::from_secs(1_735_689_600);
 /// others the 53 bits of JavaScript.
 const HORIZON: Duration = Duration::from_secs(2_000_000_000);
 
-const PARTITION_JUMP: Jump = Jump {
-    least: u32::MAX as u64,
-    floor_per_second: 100_000,
-};
-const TWIN_JUMP: Jump = Jump {
-    least: 1_000_000,
-    floor_per_second: 1,
-};
+/// Of event numbers, entity tags and epochs.
+const FLOOR_PER_MILLISECOND: u64 = 100;
+/// For a counter that has reached its floor, as when the clock is behind.
+const JUMP: u64 = u32::MAX as u64;
+/// A twin can outrun its floor of one a second, so its versions jump at least this far.
+const TWIN_JUMP: u64 = 1_000_000;
 
-/// How far a kind of counter jumps.
-struct Jump {
-    /// The distance for a counter that is near its floor or above it, as when the clock is behind.
-    least: u64,
-    floor_per_second: u64,
+fn floor(at: Timestamp) -> u64 {
+    at.since(ORIGIN).min(HORIZON).as_millis() as u64 * FLOOR_PER_MILLISECOND
 }
 
-impl Jump {
-    fn raise(&self, counter: u64, at: Timestamp) -> u64 {
-        let floor = at.since(ORIGIN).min(HORIZON).as_secs() * self.floor_per_second;
-        counter.saturating_add(self.least).max(floor)
+/// Never above the floor unless it must be: two forks of one copy would else land on the same number, and a hub that is
+/// created afterwards below it.
+fn raise(counter: u64, at: Timestamp) -> u64 {
+    match floor(at) {
+        floor if counter < floor => floor,
+        _ => counter.saturating_add(JUMP),
     }
+}
+
+fn raise_twin_version(version: u64, at: Timestamp) -> u64 {
+    let floor = at.since(ORIGIN).min(HORIZON).as_secs();
+    version.saturating_add(TWIN_JUMP).max(floor)
 }
 
 /// Makes the stored copy of a group that is not open the beginning of a new history: its counters jump, its sessions
@@ -90,11 +92,11 @@ pub fn fork_in_term(
     raise_twin_versions(&rows, at)?;
     let mut row = PartitionRow::read(&rows, id)?;
     let mut batch = Batch::default();
-    let next = SequenceNumber(PARTITION_JUMP.raise(row.next.get(), at));
+    let next = SequenceNumber(raise(row.next.get(), at));
     carry_lanes_over(&rows, &row, next, at, &mut batch)?;
     skip_event_numbers(&rows, &mut row, next, &mut batch);
     for counter in [&mut row.last_etag.0, &mut row.last_epoch.0] {
-        *counter = PARTITION_JUMP.raise(*counter, at);
+        *counter = raise(*counter, at);
     }
     let position = Position {
         index: row.position.map_or(0, |last| last.index) + 1,
@@ -114,8 +116,7 @@ pub fn fork_in_term(
 /// The number of the first event in each partition of a hub that is created at this time. A former hub of the same
 /// name has stayed below it, so no receiver takes the new events for repeats.
 pub fn first_event_at(at: Timestamp) -> SequenceNumber {
-    let millis = at.since(ORIGIN).min(HORIZON).as_millis() as u64;
-    SequenceNumber(millis * (PARTITION_JUMP.floor_per_second / 1000))
+    SequenceNumber(floor(at))
 }
 
 /// Lets the stream of a replica that has no rows yet begin at `first`. The group must not be open. All replicas of a
@@ -145,7 +146,7 @@ pub fn begin_stream_at(
 
 /// The bytes of a twin after a [`fork`] at that time.
 pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
-    twin.with_versions_raised(|version| TWIN_JUMP.raise(version, at))
+    twin.with_versions_raised(|version| raise_twin_version(version, at))
 }
 
 fn end_sessions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
@@ -236,8 +237,18 @@ mod tests {
     #[test]
     fn no_clock_takes_counters_out_of_the_range_of_clients() {
         let latest = Timestamp(u64::MAX);
-        assert!(TWIN_JUMP.raise(1, latest) < 1 << 31);
-        assert!(PARTITION_JUMP.raise(1, latest) < 1 << 53);
-        assert_eq!(TWIN_JUMP.raise(5, Timestamp::NEVER), 1_000_005);
+        assert!(raise_twin_version(1, latest) < 1 << 31);
+        assert!(raise(1, latest) < 1 << 53);
+        assert_eq!(raise_twin_version(5, Timestamp::NEVER), 1_000_005);
+    }
+
+    #[test]
+    fn restores_of_a_young_hub_and_its_successor_follow_each_other() {
+        let second = |second: u64| Timestamp::from_secs(1_800_000_000 + second);
+        let backup = first_event_at(second(0)).get() + 10;
+        let [first, again] = [1, 2].map(|at| raise(backup, second(at)));
+        assert!(backup + 1000 < first && first + 1000 < again);
+        assert!(again + 1000 < first_event_at(second(3)).get());
+        assert_eq!(raise(backup, second(0)), backup + JUMP);
     }
 }

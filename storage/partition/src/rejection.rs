@@ -68,7 +68,7 @@ pub enum Rejection {
     #[error("the message is too large")]
     MessageTooLarge,
     /// The message is to wait longer than one may.
-    #[error("the message is to wait longer than a message may")]
+    #[error("the expiry is further ahead than limits.max_devicebound_ttl_seconds allows")]
     InvalidExpiry,
     /// The receiver does not, or no longer, hold what it settles.
     #[error("nothing is locked under this token, or no longer")]

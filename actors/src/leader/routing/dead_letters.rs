@@ -135,10 +135,18 @@ impl ServeAtLeader for ResendLaneDeadLetters {
         let cursor = running(leadership, self.lane).await?.record.next;
         let range = match self.only {
             Some(sequence) if sequence < cursor => sequence..sequence.next(),
-            Some(_) => return Ok(false),
+            Some(sequence) => sequence..sequence,
             None => SequenceNumber::FIRST..cursor,
         };
-        if list(leadership, self.lane, range.clone()).await?.is_empty() {
+        if range.is_empty() || list(leadership, self.lane, range.clone()).await?.is_empty() {
+            if let Some(only) = self.only
+                && !list(leadership, self.lane, only..only.next())
+                    .await?
+                    .is_empty()
+            {
+                let reason = "earlier messages still wait for the endpoint: resend it when they are delivered";
+                return Err(Refused::rejected(ErrorCode::GenericConflict, reason));
+            }
             return Ok(false);
         }
         let control = leadership.state.lanes.control(self.lane);

@@ -97,7 +97,8 @@ struct Members {
     /// Which messages it takes; all by default
     #[arg(long, allow_hyphen_values = true)]
     condition: Option<String>,
-    /// Whether it takes any; true by default
+    /// Whether it takes any; true by default. An endpoint without an enabled route drops its backlog: `roost endpoint
+    /// pause` keeps that
     #[arg(long, value_name = "true|false")]
     enabled: Option<bool>,
 }
@@ -135,6 +136,11 @@ impl RouteArgs {
                 client
                     .change_routing(|all| members.apply(all.route(&route.name)?))
                     .await?;
+                if members.enabled == Some(false) {
+                    eprintln!(
+                        "note: messages that waited only for this route are not sent; `roost endpoint pause` keeps a backlog"
+                    );
+                }
                 ("updated", route.name)
             }
             RouteCommand::Delete(Named { name, target }) => {

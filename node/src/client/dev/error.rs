@@ -33,7 +33,7 @@ pub(crate) enum DevError {
     #[error("--hub: {0}")]
     HubName(#[from] roost_model::InvalidHubName),
     #[error(
-        "{first} has no room for {nodes} nodes: node i listens on the i-th address from there, and 127.255.255.254 is the last"
+        "{first} must be a loopback address with room for {nodes} in a row: node i listens on the i-th address from there, and 127.255.255.254 is the last"
     )]
     Addresses {
         first: std::net::Ipv4Addr,

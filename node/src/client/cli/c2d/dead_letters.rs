@@ -57,7 +57,7 @@ impl DeadLettersArgs {
     }
 
     async fn list(&self, client: &ServiceClient) -> anyhow::Result<()> {
-        let mut table = Table::new(["number", "reason", "given up", "sent", "id", "body"]);
+        let mut table = Table::new(["number", "reason", "dead-lettered", "sent", "id", "body"]);
         let (mut after, mut count) = (None, 0);
         loop {
             let page = client.messages(&self.device, "deadletters", after).await?;
