@@ -18,6 +18,7 @@ mod registry;
 mod revocation;
 mod routing;
 mod routing_dead_letters;
+mod settings;
 mod trouble;
 mod twin;
 

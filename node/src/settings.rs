@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use roost_model::document::{SettingsSection, TunnelSettings};
 use roost_model::{HubConfiguration, HubName};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The value of each setting, under its name: `events`, `limits.max_twin_depth`.
 pub(crate) type Settings = BTreeMap<String, Value>;
@@ -25,6 +26,13 @@ pub(crate) fn each(configuration: &Value) -> Settings {
 /// The settings of a hub of this name that nobody has configured.
 pub(crate) fn defaults(name: HubName) -> Settings {
     of(&HubConfiguration::new(name))
+}
+
+/// The defaults of the sections that only `roost hub set` changes.
+pub(crate) fn section_defaults() -> Settings {
+    each(&json!({
+        TunnelSettings::NAME: TunnelSettings::default(),
+    }))
 }
 
 /// The settings whose value in `file` is neither the default nor the hub's.

@@ -136,7 +136,7 @@ impl HubConfiguration {
 }
 
 /// A section with some of its members changed.
-fn merged<T: Serialize + DeserializeOwned>(
+pub(crate) fn merged<T: Serialize + DeserializeOwned>(
     section: &str,
     before: &T,
     changes: &Value,

@@ -7,6 +7,8 @@
 
 mod ceilings;
 mod files;
+mod section;
+mod tunnels;
 
 use std::sync::Arc;
 
@@ -15,6 +17,8 @@ use thiserror::Error;
 
 pub use self::ceilings::Ceilings;
 pub use self::files::FileStoreSettings;
+pub use self::section::SettingsSection;
+pub use self::tunnels::TunnelSettings;
 use crate::codec::{self, CodecError, Version};
 use crate::etag::ETag;
 use crate::level::Level;
@@ -136,4 +140,5 @@ macro_rules! kinds {
 kinds! {
     Ceilings "ceilings" since Level::DOCUMENTS;
     FileStoreSettings "settings of files" since Level::DOCUMENTS;
+    TunnelSettings "tunnel settings" since Level::DOCUMENTS;
 }

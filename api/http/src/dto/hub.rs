@@ -1,6 +1,9 @@
 //! The schema of `/admin/hub`.
 
 use roost_model::Limits;
+use roost_model::document::TunnelSettings;
+use serde::Serialize;
+use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
@@ -21,8 +24,10 @@ pub(crate) struct HubSchema {
     /// `deviceConnectionStateEvents`.
     events: Option<Vec<String>>,
     retention: Option<RetentionSchema>,
-    #[schema(schema_with = limits, required = false)]
+    #[schema(schema_with = section::<Limits>, required = false)]
     limits: (),
+    #[schema(schema_with = section::<TunnelSettings>, required = false)]
+    tunnels: (),
 }
 
 /// How long events stay readable; what comes first counts.
@@ -39,14 +44,19 @@ pub(crate) struct RetentionSchema {
     partition_size: Option<String>,
 }
 
-fn limits() -> Object {
-    let defaults = serde_json::to_value(Limits::default()).unwrap_or_default();
-    let members = defaults.as_object().into_iter().flatten();
-    let limits = members.fold(ObjectBuilder::new(), |limits, (name, default)| {
-        let limit = ObjectBuilder::new().schema_type(Type::Integer);
-        limits.property(name, limit.default(Some(default.clone())))
+/// A section of settings, each with the type of its default.
+fn section<S: Default + Serialize>() -> Object {
+    let defaults = serde_json::to_value(S::default()).unwrap_or_default();
+    let fields = defaults.as_object().into_iter().flatten();
+    let section = fields.fold(ObjectBuilder::new(), |section, (name, default)| {
+        let setting = ObjectBuilder::new().schema_type(match default {
+            Value::Number(_) => Type::Integer,
+            Value::Bool(_) => Type::Boolean,
+            _ => Type::String,
+        });
+        section.property(name, setting.default(Some(default.clone())))
     });
-    limits
+    section
         .schema_type(Type::Object)
         .description(Some(
             "What the hub allows; docs/reference/settings.md explains each.",

@@ -2,7 +2,7 @@
 
 use actix_web::http::StatusCode;
 use roost_model::nearest::{Reach, nearest};
-use roost_model::{ETag, HubConfiguration, HubName, Precondition};
+use roost_model::{ETag, HubName, Precondition};
 use serde_json::{Map, Value};
 
 use crate::audit::Record;
@@ -19,7 +19,7 @@ use crate::respond::{self, Answer};
         (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
-    hub_response(&call.hub().configuration()?)
+    hub_response(&call.hub().settings()?)
 }
 
 /// Changes the configuration of the hub: all that the request names, or nothing. In force at every node
@@ -36,12 +36,11 @@ pub(crate) async fn get(call: Call) -> Answer {
 pub(crate) async fn patch(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let changes: Map<String, Value> = call.json().await?;
-    let (present, _) = call.hub().configuration()?;
-    let present = serde_json::to_value(&present).map_err(ApiError::internal)?;
+    let (present, _) = call.hub().settings()?;
     let changes = named(changes, &present, "")?;
     Record::set_details(&call.request, &assignments(&changes, "").join("; "));
     check_new_name(&call, &changes)?;
-    hub_response(&call.hub().configure(&changes, precondition).await?)
+    hub_response(&call.hub().change_settings(changes, precondition).await?)
 }
 
 /// Refuses a name by which the hub would take over clients of other hubs.
@@ -111,8 +110,8 @@ fn assignments(changes: &Map<String, Value>, section: &str) -> Vec<String> {
     assignments.collect()
 }
 
-fn hub_response((configuration, etag): &(HubConfiguration, ETag)) -> Answer {
-    respond::tagged(StatusCode::OK, &etag.to_string(), configuration)
+fn hub_response((settings, etag): &(Value, ETag)) -> Answer {
+    respond::tagged(StatusCode::OK, &etag.to_string(), settings)
 }
 
 #[cfg(test)]

@@ -101,7 +101,8 @@ impl ShowArgs {
             say!("{}", pretty_json(&hub)?);
             return Ok(());
         }
-        let defaults = settings::defaults(client.host().clone());
+        let mut defaults = settings::defaults(client.host().clone());
+        defaults.extend(settings::section_defaults());
         let mut table = Table::new(["setting", "value", "default"]);
         for (name, value) in settings::each(&hub) {
             let default = defaults.get(&name).filter(|_| name != "name");

@@ -1,0 +1,141 @@
+//! All settings of a hub as one JSON object: its configuration, and the sections that are documents.
+
+use std::marker::PhantomData;
+
+use futures::future::BoxFuture;
+use roost_model::document::{SettingsSection, TunnelSettings};
+use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use super::HubClient;
+use super::documents::check_precondition;
+use crate::wire::error::HubError;
+
+/// The sections that are documents.
+const SECTIONS: &[&dyn Section] = &[&SectionOf::<TunnelSettings>(PhantomData)];
+
+/// A [`SettingsSection`] without its type.
+trait Section: Sync {
+    fn name(&self) -> &'static str;
+
+    /// Its settings, and their version once they were changed.
+    fn read(&self, hub: &HubClient) -> Result<(Value, Option<ETag>), HubError>;
+
+    /// Checks the changes, and says whether they change anything.
+    fn check(&self, hub: &HubClient, changes: &Value) -> Result<bool, HubError>;
+
+    fn write<'a>(
+        &self,
+        hub: &'a HubClient,
+        changes: &'a Value,
+    ) -> BoxFuture<'a, Result<(), HubError>>;
+}
+
+struct SectionOf<S>(PhantomData<S>);
+
+impl<S: SettingsSection> Section for SectionOf<S> {
+    fn name(&self) -> &'static str {
+        S::NAME
+    }
+
+    fn read(&self, hub: &HubClient) -> Result<(Value, Option<ETag>), HubError> {
+        let (section, version) = hub.document::<S>("")?.unzip();
+        Ok((to_json(&section.unwrap_or_default())?, version))
+    }
+
+    fn check(&self, hub: &HubClient, changes: &Value) -> Result<bool, HubError> {
+        let before = hub.section::<S>()?;
+        let is_changed = before.changed(changes).map_err(invalid)? != before;
+        if is_changed && hub.context.meta.borrow().level < S::KIND.level() {
+            let reason = format!(
+                "{}.* cannot be set before the cluster's upgrade is finished",
+                S::NAME
+            );
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
+        Ok(is_changed)
+    }
+
+    fn write<'a>(
+        &self,
+        hub: &'a HubClient,
+        changes: &'a Value,
+    ) -> BoxFuture<'a, Result<(), HubError>> {
+        // The document stays when it has the defaults again, so that the version of the settings only grows.
+        let change = |before: Option<S>| {
+            let after = before.unwrap_or_default().changed(changes);
+            after.map(Some).map_err(invalid)
+        };
+        Box::pin(async move {
+            let updated = hub.update_document("", Precondition::None, change);
+            updated.await.map(drop)
+        })
+    }
+}
+
+impl HubClient {
+    /// One section of the settings.
+    ///
+    /// # Errors
+    /// 500001 when the stored document cannot be read.
+    pub fn section<S: SettingsSection>(&self) -> Result<S, HubError> {
+        let stored = self.document("")?;
+        Ok(stored.map(|(section, _)| section).unwrap_or_default())
+    }
+
+    /// All settings, and the version of the part that was changed last.
+    ///
+    /// # Errors
+    /// As [`HubClient::configuration`] and [`HubClient::section`].
+    pub fn settings(&self) -> Result<(Value, ETag), HubError> {
+        let (configuration, mut version) = self.configuration()?;
+        let mut settings = to_json(&configuration)?;
+        for section in SECTIONS {
+            let (values, changed) = section.read(self)?;
+            settings[section.name()] = values;
+            version = changed.filter(|at| at.0 > version.0).unwrap_or(version);
+        }
+        Ok((settings, version))
+    }
+
+    /// Changes settings of any section. All changes are checked before the first is stored.
+    ///
+    /// # Errors
+    /// As [`HubClient::configure`]; 409000 for a section that not all nodes know yet. After 503001, a part of the
+    /// changes may be stored.
+    pub async fn change_settings(
+        &self,
+        mut changes: Map<String, Value>,
+        precondition: Precondition,
+    ) -> Result<(Value, ETag), HubError> {
+        let (_, read) = self.configuration()?;
+        check_precondition(precondition, Some(self.settings()?.1), "the configuration")?;
+        let precondition = match precondition {
+            Precondition::Matches(_) => Precondition::Matches(read),
+            other => other,
+        };
+        let mut changed_sections = Vec::new();
+        for section in SECTIONS {
+            if let Some(changes) = changes.remove(section.name())
+                && section.check(self, &changes)?
+            {
+                changed_sections.push((section, changes));
+            }
+        }
+        self.configure(&changes, precondition).await?;
+        for (section, changes) in &changed_sections {
+            section.write(self, changes).await?;
+        }
+        self.settings()
+    }
+}
+
+fn to_json(settings: &impl Serialize) -> Result<Value, HubError> {
+    serde_json::to_value(settings)
+        .map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
+}
+
+fn invalid(error: InvalidConfiguration) -> HubError {
+    HubError::new(ErrorCode::ArgumentInvalid, error.to_string())
+}
