@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
-use roost_model::document::{SettingsSection, TunnelSettings};
+use roost_model::document::{FileStoreSettings, SettingsSection, TunnelSettings};
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -13,7 +13,10 @@ use super::documents::check_precondition;
 use crate::wire::error::HubError;
 
 /// The sections that are documents.
-const SECTIONS: &[&dyn Section] = &[&SectionOf::<TunnelSettings>(PhantomData)];
+const SECTIONS: &[&dyn Section] = &[
+    &SectionOf::<TunnelSettings>(PhantomData),
+    &SectionOf::<FileStoreSettings>(PhantomData),
+];
 
 /// A [`SettingsSection`] without its type.
 trait Section: Sync {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-use super::{Document, DocumentKind, InvalidDocument};
+use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
 use crate::byte_size::ByteSize;
+use crate::configuration::InvalidConfiguration;
 use crate::duration;
 
 const MINUTE: u64 = 60;
@@ -60,6 +61,15 @@ impl Document for FileStoreSettings {
     const VERSION: u8 = 1;
 
     fn validate(&self) -> Result<(), InvalidDocument> {
+        self.check()
+            .map_err(|error| InvalidDocument::Content(error.to_string()))
+    }
+}
+
+impl SettingsSection for FileStoreSettings {
+    const NAME: &'static str = "files";
+
+    fn check(&self) -> Result<(), InvalidConfiguration> {
         let deliveries = self.max_notification_deliveries.into();
         let ranges = [
             (
@@ -92,9 +102,10 @@ impl Document for FileStoreSettings {
             .iter()
             .find(|(_, value, range, _)| !range.contains(value))
         {
-            Some((name, _, _, range)) => Err(InvalidDocument::Content(format!(
-                "files.{name} must be {range}"
-            ))),
+            Some((name, _, _, range)) => Err(InvalidConfiguration::Setting {
+                key: format!("files.{name}"),
+                problem: format!("must be {range}"),
+            }),
             None => Ok(()),
         }
     }
