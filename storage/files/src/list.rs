@@ -18,8 +18,9 @@ use crate::quorum::{self, Tally};
 use crate::read::Reader;
 use crate::shared::Shared;
 
-/// How long the other nodes may take to name a block that the majority does not know, as after a move.
-const MINORITY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The other nodes get one part in this of the peer timeout to name a block that the majority does not know, as after a
+/// move.
+const MINORITY_SHARE: u32 = 8;
 /// The entries of a list that take as much memory as one block under way.
 const ENTRIES_PER_SLOT: usize = 256;
 
@@ -95,7 +96,7 @@ async fn resolve(
         [answers, others]
             .map(|mut answers| stream::poll_fn(move |context| answers.poll_recv(context))),
     );
-    let deadline = Instant::now() + MINORITY_TIMEOUT;
+    let deadline = Instant::now() + shared.options.peer_timeout / MINORITY_SHARE;
     while let Ok(Some((node, answer))) = timeout_at(deadline, late.next()).await {
         known.record(&mut tally, node, answer);
         match known.resolve(entries) {

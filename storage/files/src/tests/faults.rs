@@ -5,11 +5,11 @@ use super::network::{Network, State, nodes, options};
 use super::*;
 use crate::{Ensured, Options, ReadError, Verified};
 
-/// A body that runs `action` after its first half.
+/// A body that runs `action` after its first chunk.
 fn interrupted(bytes: &Bytes, action: impl FnOnce()) -> impl Stream<Item = io::Result<Bytes>> {
     let (first, second) = (
-        bytes.slice(..bytes.len() / 2),
-        bytes.slice(bytes.len() / 2..),
+        bytes.slice(..CHUNK_BYTES + 1),
+        bytes.slice(CHUNK_BYTES + 1..),
     );
     let middle = stream::once(async move {
         action();
@@ -189,8 +189,8 @@ async fn damage_is_never_served_and_repairs_itself() {
         let path = network.files(1, file).remove(0);
         let intact = std::fs::read(&path).unwrap();
         flip_byte(&path, offset);
-        assert_reads(&network.store(reader), content, &bytes).await;
         let is_repaired = async || {
+            assert_reads(&network.store(reader), content, &bytes).await;
             std::fs::read(&path).is_ok_and(|now| now == intact)
                 && network.files(1, ".damaged").is_empty()
         };
