@@ -90,6 +90,8 @@ fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'
         ("POST", "/admin/addresses/spread") => "spread addresses",
         ("PUT", "/admin/hub/certificate") => "put hub certificate",
         ("DELETE", "/admin/hub/certificate") => "delete hub certificate",
+        ("PUT", "/admin/files/{path}") => "put file",
+        ("DELETE", "/admin/files/{path}" | "/files/{path}") => "delete file",
         ("PUT", "/admin/routing") => "change routing",
         ("POST", "/admin/routing/endpoints/{name}/skip") => "skip routed event",
         ("POST", "/admin/routing/endpoints/{name}/deadLetters/resend") => {

@@ -28,7 +28,11 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Ans
         found.route.template,
         &found.params,
     );
-    let answer = serve(request, payload, found).await;
+    let is_blob = found.route.access == Access::File;
+    let answer = match serve(request, payload, found).await {
+        Err(error) if is_blob => Err(error.for_blob_client(None)),
+        answer => answer,
+    };
     if let Some(change) = change {
         change.answered(&answer);
     }
@@ -40,13 +44,18 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         .app_data::<web::Data<Shared>>()
         .cloned()
         .ok_or_else(|| ApiError::internal("the application was built without its state"))?;
-    if matches!(found.route.access, Access::Device | Access::Tunnel) && connection::is_spare() {
+    let is_upload = has_upload_token(&request, found.route.access);
+    let is_device = is_upload || matches!(found.route.access, Access::Device | Access::Tunnel);
+    if is_device && connection::is_spare() {
         shared.state.edge.files().count_rejection("https");
         return respond::node_is_full();
     }
     let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
-    let principal = guard(&request, &found, &edge).await?;
-    Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
+    let mut principal = None;
+    if !is_upload {
+        principal = guard(&request, &found, &edge).await?;
+        Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
+    }
     let query = query(&request, found.route)?;
     let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
@@ -91,6 +100,12 @@ fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge
     Record::set_hub(request, edge.hub_label());
     request.extensions_mut().insert(edge.clone());
     Ok(edge)
+}
+
+/// Whether the request's credential is the token of an upload.
+fn has_upload_token(request: &HttpRequest, access: Access) -> bool {
+    let has_token = |query: Query| !matches!(query.get("sig"), Ok(None));
+    access == Access::File && Query::parse(request.query_string()).is_ok_and(has_token)
 }
 
 fn authorization(request: &HttpRequest) -> Option<&str> {

@@ -5,8 +5,10 @@
 //! `errorCode` is the number (Java), the header `iothub-errorcode` repeats the name (C# compares
 //! them), and `Content-Type` is always there (Node's own tests read it).
 
+mod blob;
 mod body;
 mod code;
+mod file;
 mod from_lower;
 mod tracking;
 
@@ -17,8 +19,10 @@ use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpResponse, ResponseError};
 use roost_model::ErrorCode;
 
+pub(crate) use self::blob::{BLOB_VERSION, BlobCode};
 pub(crate) use self::body::ErrorBody;
 pub(crate) use self::code::Code;
+pub(crate) use self::file::FileFailure;
 pub(crate) use self::tracking::Tracking;
 
 pub(crate) const ERROR_CODE_HEADER: HeaderName = HeaderName::from_static("iothub-errorcode");
@@ -159,6 +163,9 @@ impl ResponseError for ApiError {
     }
 
     fn error_response(&self) -> HttpResponse {
+        if self.code.is_blob {
+            return self.blob_response();
+        }
         let mut response = HttpResponse::build(self.status_code());
         response
             .insert_header((header::CONTENT_TYPE, HeaderValue::from_static(JSON)))

@@ -21,6 +21,7 @@ mod dispatch;
 mod dto;
 mod error;
 mod export;
+mod files;
 mod group;
 mod headers;
 mod import;

@@ -102,6 +102,7 @@ fn label(request: &HttpRequest) -> &'static str {
 fn method(method: &Method) -> &'static str {
     match *method {
         Method::GET => "GET",
+        Method::HEAD => "HEAD",
         Method::PUT => "PUT",
         Method::POST => "POST",
         Method::DELETE => "DELETE",

@@ -69,6 +69,9 @@ impl Modify for Security {
              exists, operations that name this scheme accept no other",
         );
         components.add_security_scheme("ClusterKey", SecurityScheme::ApiKey(ApiKey::Header(key)));
+        let key =
+            ApiKeyValue::with_description("sig", "From `sasToken` of POST /devices/{id}/files");
+        components.add_security_scheme("UploadToken", SecurityScheme::ApiKey(ApiKey::Query(key)));
         let description = "A device's certificate, as its identity's record asks for it";
         components.add_security_scheme(
             "ClientCertificate",
@@ -93,6 +96,7 @@ impl Modify for Permissions {
             };
             let operation = match route.method.as_str() {
                 "GET" => &mut item.get,
+                "HEAD" => &mut item.head,
                 "PUT" => &mut item.put,
                 "POST" => &mut item.post,
                 "PATCH" => &mut item.patch,
@@ -131,6 +135,10 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
         // The owner only until there is a cluster key.
         Access::Operator => vec![owner(), SecurityRequirement::new("ClusterKey", [""; 0])],
         Access::Device => device(),
+        Access::File => vec![
+            signature(&["ServiceConnect"]),
+            SecurityRequirement::new("UploadToken", [""; 0]),
+        ],
         Access::Tunnel => vec![SecurityRequirement::default()],
     }
 }
@@ -144,6 +152,7 @@ impl Modify for Descriptions {
         let operations = items.flat_map(|item| {
             [
                 &mut item.get,
+                &mut item.head,
                 &mut item.put,
                 &mut item.post,
                 &mut item.patch,

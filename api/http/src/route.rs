@@ -7,6 +7,7 @@
 mod address;
 mod authority;
 mod backup;
+mod blob;
 mod bulk;
 mod checkpoint;
 mod cluster;
@@ -18,6 +19,10 @@ mod devicebound;
 mod event_page;
 mod event_stream;
 mod feedback;
+mod file;
+mod file_notification;
+mod file_status;
+mod file_upload;
 mod hub;
 mod hub_certificate;
 mod hub_move;
@@ -114,6 +119,8 @@ pub(crate) enum Access {
     Operator,
     /// The device itself; the edge checks the credential where the identity lives.
     Device,
+    /// The token of an upload in the query, which the handler checks, or else a policy with ServiceConnect.
+    File,
     /// Anyone: the protocol inside the WebSocket carries the credential.
     Tunnel,
 }
@@ -124,7 +131,7 @@ impl Access {
         match self {
             Access::RegistryRead | Access::ModulesRead => Some(Permissions::REGISTRY_READ),
             Access::RegistryWrite | Access::ModulesWrite => Some(Permissions::REGISTRY_WRITE),
-            Access::ServiceConnect => Some(Permissions::SERVICE_CONNECT),
+            Access::ServiceConnect | Access::File => Some(Permissions::SERVICE_CONNECT),
             Access::Owner | Access::Operator => Some(
                 Permissions::REGISTRY_READ
                     .union(Permissions::REGISTRY_WRITE)
@@ -207,6 +214,28 @@ routes! {
     DELETE "/messages/serviceBound/feedback/{lock}"    ServiceConnect => feedback::delete,
     POST   "/messages/serviceBound/feedback/{lock}/abandon"
                                                        ServiceConnect => feedback::abandon,
+    POST   "/devices/{id}/files"                       Device         => file_upload::start,
+    POST   "/devices/{id}/files/notifications"         Device         => file_upload::finish,
+    POST   "/devices/{id}/files/notifications/{correlationId}"
+                                                       Device         => file_upload::finish_named,
+    PUT    "/files/{path}"                             File           => blob::put
+        ["sig" "comp" "blockid"],
+    GET    "/files/{path}"                             File           => blob::get
+        ["sig"],
+    HEAD   "/files/{path}"                             File           => blob::head
+        ["sig"],
+    DELETE "/files/{path}"                             File           => blob::delete,
+    GET    "/messages/serviceBound/fileNotifications"  ServiceConnect => file_notification::get,
+    DELETE "/messages/serviceBound/fileNotifications/{lock}"
+                                                       ServiceConnect => file_notification::delete,
+    POST   "/messages/serviceBound/fileNotifications/{lock}/abandon"
+                                                       ServiceConnect => file_notification::abandon,
+    GET    "/admin/files"                              ServiceConnect => file::list
+        ["prefix" "after" "max"],
+    GET    "/admin/files/{path}"                       ServiceConnect => file::get,
+    PUT    "/admin/files/{path}"                       ServiceConnect => file::put,
+    DELETE "/admin/files/{path}"                       ServiceConnect => file::delete,
+    GET    "/admin/files-status"                       ServiceConnect => file_status::get,
     GET    "/messages/events"                          ServiceConnect => event_stream::get,
     GET    "/messages/events/partitions/{p}"           ServiceConnect => event_page::get
         ["from" "value" "consumerGroup" "max" "wait"],

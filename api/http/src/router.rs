@@ -14,6 +14,9 @@ use crate::error::{ApiError, Code};
 use crate::params::Params;
 use crate::route::{ROUTES, Route};
 
+/// The parameter that takes all remaining segments, with their slashes.
+const REST: &str = "path";
+
 /// A route and the values of the parameters in its path.
 #[derive(Debug)]
 pub(crate) struct Match {
@@ -58,6 +61,10 @@ fn match_template(template: &'static str, segments: &[Cow<'_, str>]) -> Option<P
     for expected in template.split('/').skip(1) {
         let segment = given.next()?;
         match parameter(expected) {
+            Some(REST) => {
+                let rest = [segment].into_iter().chain(&mut given);
+                params.push((REST, Vec::from_iter(rest.map(Cow::as_ref)).join("/")));
+            }
             Some(_) if segment.is_empty() => return None,
             Some(name) => params.push((name, segment.to_string())),
             None if expected.eq_ignore_ascii_case(segment) => {}

@@ -12,6 +12,7 @@ mod device;
 mod endpoint;
 mod enrichment;
 mod export;
+mod files;
 mod hub;
 mod identity;
 mod import;
@@ -70,6 +71,7 @@ enum Command {
     Config(config::ConfigArgs),
     Device(device::DeviceArgs),
     C2d(c2d::C2dArgs),
+    Files(files::FilesArgs),
     Import(import::ImportArgs),
     Export(export::ExportArgs),
     MonitorEvents(monitor_events::MonitorEventsArgs),
@@ -115,6 +117,7 @@ impl Cli {
             Command::Addresses(args) => args.execute(),
             Command::Device(args) => block_on(args.execute()),
             Command::C2d(args) => block_on(args.execute()),
+            Command::Files(args) => block_on(args.execute()),
             Command::Import(args) => block_on(args.execute()),
             Command::Export(args) => block_on(args.execute()),
             Command::MonitorEvents(args) => block_on(args.execute()),

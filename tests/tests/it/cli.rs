@@ -12,6 +12,7 @@ mod pasted;
 mod policy;
 mod query;
 mod simulate;
+mod stored_files;
 mod terminal;
 mod transfer;
 mod twin;

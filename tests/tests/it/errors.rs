@@ -23,7 +23,6 @@ enum Fate {
 }
 use Fate::{Inside, Never, Told, Unbuilt};
 
-const FILES: Fate = Unbuilt("file upload");
 const JOBS: Fate = Unbuilt("jobs");
 const CONFIGURATIONS: Fate = Unbuilt("automatic device management");
 const THROTTLES: Fate = Unbuilt("throttles");
@@ -41,10 +40,10 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::DeviceDefinedMultipleTimes => Told("it/registry/bulk.rs"),
         ErrorCode::DeserializationError => Told("it/http/refused.rs"),
         ErrorCode::BulkRegistryOperationFailure => Told("it/registry/bulk.rs"),
-        ErrorCode::DefaultStorageEndpointNotConfigured
-        | ErrorCode::InvalidFileUploadCorrelationId
-        | ErrorCode::ExpiredFileUploadCorrelationId
-        | ErrorCode::DeviceMaximumActiveFileUploadLimitExceeded => FILES,
+        ErrorCode::DefaultStorageEndpointNotConfigured => Never("every hub stores files itself"),
+        ErrorCode::InvalidFileUploadCorrelationId
+        | ErrorCode::DeviceMaximumActiveFileUploadLimitExceeded => Told("it/files/refused.rs"),
+        ErrorCode::ExpiredFileUploadCorrelationId => Told("it/files/limits.rs"),
         ErrorCode::RequestCanceled => Never("who cancels a request does not read the answer"),
         ErrorCode::EtagDoesNotMatch => Never("412001 is what clients know it as"),
         ErrorCode::RequestTimedOut => Told("it/limits/timeouts.rs"),

@@ -144,6 +144,24 @@ async fn the_device_with_plain_mqtt_works_with_a_back_end() {
 }
 
 #[tokio::test]
+async fn the_uploading_devices_store_their_own_source() {
+    let device = TestDevice::create("example-upload").await;
+    for (folder, name) in [("python", "upload.py"), ("node", "upload.js")] {
+        let script = format!("{folder}/{name}");
+        Example::start(&script, &device)
+            .await
+            .prints("uploaded")
+            .await;
+        let stored =
+            crate::cli::roost(&["files", "get", &format!("example-upload/{name}"), "-"]).await;
+        assert_eq!(
+            stored,
+            std::fs::read_to_string(tree::root().join("examples").join(script)).unwrap()
+        );
+    }
+}
+
+#[tokio::test]
 async fn the_pytest_fixture_starts_a_hub_with_fixed_connection_strings() {
     let output = Command::new(interpreter().await)
         .args([

@@ -39,6 +39,9 @@ pub(crate) const SOON: Patience = Patience::seconds(20);
 /// Held by whoever reads feedback: there is one queue of it in a hub.
 pub(crate) static FEEDBACK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
+/// Held by whoever receives file notifications, for the same reason.
+pub(crate) static NOTIFICATIONS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 /// Held by whoever makes shared access policies: a hub has room for few.
 pub(crate) static POLICIES: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 

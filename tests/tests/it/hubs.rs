@@ -5,6 +5,7 @@
 
 mod commands;
 mod expiry;
+mod files;
 mod isolation;
 mod life;
 mod rights;

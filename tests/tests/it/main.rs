@@ -12,6 +12,7 @@ mod dev;
 mod errors;
 mod examples;
 mod failover;
+mod files;
 mod fixture;
 mod house;
 mod http;

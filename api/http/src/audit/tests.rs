@@ -20,7 +20,10 @@ fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_th
             }
             _ if route.template.contains("/$test") => false,
             Access::RegistryWrite | Access::ModulesWrite | Access::Owner | Access::Operator => true,
-            Access::ServiceConnect => route.template.ends_with("/consumerGroups/{cg}"),
+            Access::ServiceConnect => ["/consumerGroups/{cg}", "/files/{path}"]
+                .iter()
+                .any(|end| route.template.ends_with(end)),
+            Access::File => route.method == Method::DELETE,
             _ => false,
         };
         assert_eq!(told.is_some(), is_change, "{route:?}");

@@ -40,6 +40,8 @@ pub(crate) struct Code {
     pub(crate) number: u32,
     pub(crate) name: &'static str,
     status: u16,
+    /// Whether the refusal takes the form of the Blob protocol.
+    pub(super) is_blob: bool,
 }
 
 impl Code {
@@ -50,11 +52,12 @@ impl Code {
     pub(crate) const CONFLICT: Code = Code::new(409, 409_000, "GenericConflict");
     pub(crate) const TOO_LARGE: Code = Code::new(413, 413_000, "GenericRequestEntityTooLarge");
 
-    const fn new(status: u16, number: u32, name: &'static str) -> Self {
+    pub(super) const fn new(status: u16, number: u32, name: &'static str) -> Self {
         Code {
             number,
             name,
             status,
+            is_blob: false,
         }
     }
 
@@ -105,6 +108,7 @@ impl From<ErrorCode> for Code {
             number: code.number(),
             name: code.name(),
             status: code.http_status(),
+            is_blob: false,
         }
     }
 }

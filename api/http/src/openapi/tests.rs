@@ -47,7 +47,7 @@ fn the_tags_tell_who_may_call() {
             | Access::ModulesWrite => "registry",
             Access::ServiceConnect => "events",
             Access::Owner | Access::Operator => "admin",
-            Access::Device | Access::Tunnel => "device",
+            Access::Device | Access::File | Access::Tunnel => "device",
         };
         assert_eq!(operation["tags"][0], tag, "{route:?}");
     }

@@ -30,6 +30,13 @@ fn an_encoded_slash_stays_inside_the_id() {
 }
 
 #[test]
+fn a_file_name_is_the_rest_of_the_path() {
+    let found = find(&Method::GET, "/admin/files/a%20b//c%2Fd").unwrap();
+    assert_eq!(found.params.get("path"), "a b//c/d");
+    assert_eq!(template_of(&Method::GET, "/admin/files/"), "/admin/files");
+}
+
+#[test]
 fn an_id_is_decoded_once() {
     let found = find(&Method::GET, "/devices/a%2525b").unwrap();
     assert_eq!(found.params.get("id"), "a%25b");

@@ -339,6 +339,11 @@ fn host_of(url: &Url) -> String {
 }
 
 impl Answer {
+    /// The response, for a body of any length.
+    pub(super) fn into_response(self) -> Response {
+        self.response
+    }
+
     /// A header of the answer.
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.response.headers().get(name)?.to_str().ok()

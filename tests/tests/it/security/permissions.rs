@@ -7,7 +7,7 @@ use reqwest::{Method, Response};
 use serde_json::Value;
 
 use super::callers::{fill, identities, policies, rows, strangers};
-use crate::fixture::{FEEDBACK, cluster, owner};
+use crate::fixture::{FEEDBACK, NOTIFICATIONS, cluster, owner};
 
 /// Each route and the names of its [callers](super::callers::Caller). All others get 401, among them strangers and
 /// other devices. `*` is anyone: the protocol in the WebSocket asks for a credential.
@@ -59,6 +59,21 @@ POST   /devices/{id}/modules/{mid}/messages/events                     O P d e m
 GET    /devices/{id}/messages/devicebound                              O P d e
 DELETE /devices/{id}/messages/devicebound/{lock}                       O P d e
 POST   /devices/{id}/messages/devicebound/{lock}/abandon               O P d e
+POST   /devices/{id}/files                                             O P d e
+POST   /devices/{id}/files/notifications                               O P d e
+POST   /devices/{id}/files/notifications/{correlationId}               O P d e
+PUT    /files/{path}                                                   O S
+GET    /files/{path}                                                   O S
+HEAD   /files/{path}                                                   O S
+DELETE /files/{path}                                                   O S
+GET    /messages/serviceBound/fileNotifications                        O S
+DELETE /messages/serviceBound/fileNotifications/{lock}                 O S
+POST   /messages/serviceBound/fileNotifications/{lock}/abandon         O S
+GET    /admin/files                                                    O S
+GET    /admin/files/{path}                                             O S
+PUT    /admin/files/{path}                                             O S
+DELETE /admin/files/{path}                                             O S
+GET    /admin/files-status                                             O S
 GET    /admin/backup/hub                                               O
 GET    /admin/backup/partitions/{p}/rows                               O
 GET    /admin/backup/partitions/{p}/events                             O
@@ -146,13 +161,13 @@ fn every_route_has_its_row() {
     assert!(gone.is_empty(), "without a route: {gone:?}");
 }
 
-/// Abandons the feedback that a read has locked, so that other tests need not wait for it.
+/// Abandons the feedback or file notification that a read has locked, so that other tests need not wait for it.
 async fn abandon_feedback(path: &str, answer: &Response) {
     let lock = answer
         .headers()
         .get("ETag")
         .and_then(|tag| tag.to_str().ok());
-    if let Some(lock) = lock.filter(|_| path.ends_with("/feedback")) {
+    if let Some(lock) = lock.filter(|_| path.starts_with("/messages/serviceBound/")) {
         let path = format!("{path}/{}/abandon", lock.trim_matches('"'));
         let back = owner(0).authorized(Method::POST, &path).send().await;
         assert_eq!(back.unwrap().status(), 204);
@@ -161,8 +176,8 @@ async fn abandon_feedback(path: &str, answer: &Response) {
 
 #[tokio::test]
 async fn every_caller_may_do_what_the_table_says_and_nothing_else() {
-    // Some of the calls lock feedback.
-    let _alone = FEEDBACK.lock().await;
+    // Some of the calls lock feedback or file notifications.
+    let _alone = (FEEDBACK.lock().await, NOTIFICATIONS.lock().await);
     let _ = cluster();
     let (devices, policies) = (identities(LAMP, "rights-edge").await, policies(LAMP).await);
     let strangers = strangers(LAMP);

@@ -1,0 +1,35 @@
+//! What the Blob protocol and `/admin/files` have in common: bodies of any length, conditions, properties and ranges.
+
+mod body;
+mod conditions;
+mod download;
+mod properties;
+mod range;
+
+pub(crate) use body::LongBody;
+pub(crate) use conditions::write_condition;
+pub(crate) use download::{describe_version, download};
+pub(crate) use properties::{content_md5, properties};
+
+use roost_model::file::{FileName, FileRefusal, StoredFile};
+
+use crate::call::Call;
+use crate::error::FileFailure;
+
+/// The parameter `{path}` as a file's name.
+pub(crate) fn name(call: &Call) -> Result<FileName, FileFailure> {
+    Ok(FileName::parse(call.params.get("path"))?)
+}
+
+/// The file that the path names.
+pub(crate) async fn find(call: &Call) -> Result<StoredFile, FileFailure> {
+    let file = call.hub().file(&name(call)?).await?;
+    Ok(file.ok_or(FileRefusal::NotFound)?)
+}
+
+/// Deletes the file that the path names, under the request's conditions.
+pub(crate) async fn delete(call: &Call) -> Result<(), FileFailure> {
+    let file = find(call).await?;
+    let condition = write_condition(call.headers(), Some(&file))?;
+    Ok(call.hub().delete_file(&file.name, condition).await?)
+}

@@ -1,0 +1,103 @@
+//! The body of a request that may be of any length, and may take any time while it is not silent.
+
+use std::io;
+use std::time::Duration;
+
+use actix_web::http::header;
+use actix_web::web::{Bytes, Payload};
+use futures::{Stream, StreamExt, TryStreamExt};
+use roost_actors::client::FileBody;
+use roost_files::WriteError;
+use roost_model::ByteSize;
+use tokio::time::timeout;
+
+use crate::call::{Call, Caller};
+use crate::error::{ApiError, BlobCode, FileFailure};
+
+/// How long a body that is read into memory may be silent. The file store has the same limit for all others.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest refused body that is still read. No SDK sends more in one request.
+const MAX_DISCARDED_BYTES: u64 = 256 << 20;
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
+const DISCARD_SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) struct LongBody {
+    payload: Payload,
+    length: Option<u64>,
+    caller: Caller,
+}
+
+impl LongBody {
+    pub(crate) fn take(call: &mut Call) -> Result<LongBody, ApiError> {
+        let length = call.headers().get(header::CONTENT_LENGTH);
+        Ok(LongBody {
+            length: length.and_then(|value| value.to_str().ok()?.parse().ok()),
+            caller: call.caller(),
+            payload: call.take_payload()?,
+        })
+    }
+
+    /// The bytes for the file store. They end with an error if the caller's policy loses its right.
+    pub(crate) fn stream(
+        &mut self,
+        md5: Option<[u8; 16]>,
+    ) -> FileBody<impl Stream<Item = io::Result<Bytes>>> {
+        let caller = &self.caller;
+        let bytes = (&mut self.payload).map(move |bytes| {
+            caller
+                .revalidate()
+                .map_err(|_| io::Error::other("the credentials are no longer valid"))?;
+            bytes.map_err(|error| io::Error::other(error.to_string()))
+        });
+        FileBody {
+            bytes,
+            length: self.length,
+            md5,
+        }
+    }
+
+    /// All the bytes, if they are at most `limit`.
+    pub(crate) async fn read(&mut self, limit: u64) -> Result<Vec<u8>, FileFailure> {
+        let too_large = || {
+            let text = format!(
+                "the body is too large: it must not exceed {}",
+                ByteSize::new(limit)
+            );
+            FileFailure::new(BlobCode::RequestBodyTooLarge, text)
+        };
+        if self.length.is_some_and(|length| length > limit) {
+            return Err(too_large());
+        }
+        let (mut stream, mut all) = (self.stream(None).bytes, Vec::new());
+        loop {
+            let next = timeout(SILENCE_TIMEOUT, stream.try_next()).await;
+            let next = next.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            match next.map_err(WriteError::Body)? {
+                None => return Ok(all),
+                Some(bytes) if (all.len() + bytes.len()) as u64 > limit => return Err(too_large()),
+                Some(bytes) => all.extend_from_slice(&bytes),
+            }
+        }
+    }
+
+    /// Reads what is left of a refused body. Most clients send all of it before they look for an answer, and would
+    /// report a broken connection instead of the refusal.
+    pub(crate) async fn discard(mut self) {
+        if self
+            .length
+            .is_some_and(|length| length > MAX_DISCARDED_BYTES)
+        {
+            return;
+        }
+        let mut discarded = 0;
+        let discard = async {
+            while discarded <= MAX_DISCARDED_BYTES
+                && let Ok(Some(Ok(bytes))) =
+                    timeout(DISCARD_SILENCE_TIMEOUT, self.payload.next()).await
+            {
+                discarded += bytes.len() as u64;
+            }
+        };
+        let _ = timeout(DISCARD_TIMEOUT, discard).await;
+    }
+}

@@ -1,0 +1,72 @@
+//! The conditional headers of RFC 9110, section 13, for files.
+
+use std::time::UNIX_EPOCH;
+
+use actix_web::http::header::{self, HeaderMap, HeaderName};
+use roost_model::Precondition;
+use roost_model::file::{FileCondition, FileRefusal, StoredFile};
+
+use crate::headers;
+
+/// What the commit or the deletion must check. `current` is the file as it was a moment ago.
+pub(crate) fn write_condition(
+    headers: &HeaderMap,
+    current: Option<&StoredFile>,
+) -> Result<FileCondition, FileRefusal> {
+    match headers::if_match(headers) {
+        Some(Precondition::Any) => return Ok(FileCondition::Present),
+        Some(Precondition::Matches(etag)) => return Ok(FileCondition::Matches(etag)),
+        Some(_) => return Err(FileRefusal::ConditionNotMet),
+        None => {}
+    }
+    let none_match = headers
+        .get(header::IF_NONE_MATCH)
+        .and_then(|value| value.to_str().ok());
+    if Precondition::from_if_match(none_match) == Precondition::Any {
+        return Ok(FileCondition::Absent);
+    }
+    let others = [
+        header::IF_NONE_MATCH,
+        header::IF_MODIFIED_SINCE,
+        header::IF_UNMODIFIED_SINCE,
+    ];
+    match current.filter(|_| others.iter().any(|name| headers.contains_key(name))) {
+        None => Ok(FileCondition::None),
+        // The version for which the conditions hold must still be there at the commit.
+        Some(file) if is_expected(headers, file) && !is_known(headers, file) => {
+            Ok(FileCondition::Matches(file.etag))
+        }
+        Some(_) => Err(FileRefusal::ConditionNotMet),
+    }
+}
+
+/// Whether `If-Match`, or else `If-Unmodified-Since`, holds.
+pub(super) fn is_expected(headers: &HeaderMap, file: &StoredFile) -> bool {
+    match headers::if_match(headers) {
+        Some(condition) => condition.allows(Some(file.etag)),
+        None => is_modified_since(headers, header::IF_UNMODIFIED_SINCE, file) != Some(true),
+    }
+}
+
+/// Whether `If-None-Match`, or else `If-Modified-Since`, says that the client has this version.
+pub(super) fn is_known(headers: &HeaderMap, file: &StoredFile) -> bool {
+    match headers.contains_key(header::IF_NONE_MATCH) {
+        true => headers::if_none_match(headers, file.etag),
+        false => is_modified_since(headers, header::IF_MODIFIED_SINCE, file) == Some(false),
+    }
+}
+
+/// Whether a range applies. With an `If-Range` of another version, the client wants the whole file.
+pub(super) fn allows_range(headers: &HeaderMap, file: &StoredFile) -> bool {
+    let Some(value) = headers.get(header::IF_RANGE) else {
+        return true;
+    };
+    let etag = value.to_str().ok().and_then(|text| text.parse().ok());
+    etag == Some(file.etag) || is_modified_since(headers, header::IF_RANGE, file) == Some(false)
+}
+
+/// `None` if the header is absent or no date.
+fn is_modified_since(headers: &HeaderMap, name: HeaderName, file: &StoredFile) -> Option<bool> {
+    let date = httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok()?;
+    Some(file.modified_at.as_secs() > date.duration_since(UNIX_EPOCH).ok()?.as_secs())
+}

@@ -1,0 +1,64 @@
+//! Answers a GET or HEAD of a file.
+
+use std::io;
+use std::time::{Duration, UNIX_EPOCH};
+
+use actix_web::body::SizedStream;
+use actix_web::http::{Method, StatusCode, header};
+use actix_web::{HttpResponse, HttpResponseBuilder};
+use futures::{StreamExt, stream};
+use roost_model::file::{FileRefusal, StoredFile};
+
+use super::{conditions, properties, range};
+use crate::call::Call;
+use crate::error::FileFailure;
+
+/// The file or a range of it. If its bytes break off, the connection is cut before the stated length.
+pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpResponse, FileFailure> {
+    let (headers, size) = (call.headers(), file.content.size);
+    if !conditions::is_expected(headers, file) {
+        return Err(FileRefusal::ConditionNotMet.into());
+    }
+    let mut response = HttpResponse::Ok();
+    describe_version(&mut response, file);
+    if conditions::is_known(headers, file) {
+        return Ok(response.status(StatusCode::NOT_MODIFIED).finish());
+    }
+    let is_head = call.request.method() == Method::HEAD;
+    let asked = headers.get("x-ms-range").or(headers.get(header::RANGE));
+    let range = match asked.and_then(|value| value.to_str().ok()) {
+        Some(text) if !is_head && conditions::allows_range(headers, file) => {
+            range::parse(text, size)?
+        }
+        _ => None,
+    };
+    properties::describe(&mut response, &file.headers, range.is_none());
+    response.insert_header((header::ACCEPT_RANGES, "bytes"));
+    if let Some(range) = &range {
+        let bounds = format!("bytes {}-{}/{size}", range.start, range.end - 1);
+        response
+            .status(StatusCode::PARTIAL_CONTENT)
+            .insert_header((header::CONTENT_RANGE, bounds));
+    }
+    let range = range.unwrap_or(0..size);
+    let bytes = match is_head || range.is_empty() {
+        true => stream::empty().boxed(),
+        false => call.hub().read_file(file, range.clone()).await?,
+    };
+    let (caller, name) = (call.caller(), file.name.clone());
+    let bytes = bytes.map(move |bytes| {
+        let bytes = caller.revalidate().map_err(io::Error::other).and(bytes);
+        bytes.inspect_err(|error| {
+            tracing::warn!(hub = caller.hub_label(), file = %name, %error, "a download broke off");
+        })
+    });
+    Ok(response.body(SizedStream::new(range.end - range.start, bytes)))
+}
+
+/// Adds `ETag` and `Last-Modified`.
+pub(crate) fn describe_version(response: &mut HttpResponseBuilder, file: &StoredFile) {
+    let modified = UNIX_EPOCH + Duration::from_secs(file.modified_at.as_secs());
+    response
+        .insert_header((header::ETAG, format!("\"{}\"", file.etag)))
+        .insert_header((header::LAST_MODIFIED, httpdate::fmt_http_date(modified)));
+}

@@ -1,0 +1,59 @@
+//! The byte range that a request asks for (RFC 9110, section 14).
+
+use std::ops::Range;
+
+use crate::error::{BlobCode, FileFailure};
+
+/// The part of a file of `size` bytes that a `Range` header means. `None` is the whole file: a server may ignore what
+/// it does not understand, such as several ranges.
+pub(super) fn parse(header: &str, size: u64) -> Result<Option<Range<u64>>, FileFailure> {
+    let bounds = header
+        .trim()
+        .strip_prefix("bytes=")
+        .and_then(|range| range.split_once('-'));
+    let Some((first, last)) = bounds else {
+        return Ok(None);
+    };
+    let range = match (first.parse::<u64>(), last.parse::<u64>()) {
+        (Ok(first), Ok(last)) if first <= last => first..last.saturating_add(1).min(size),
+        (Ok(first), _) if last.is_empty() => first..size,
+        (_, Ok(suffix)) if first.is_empty() => size.saturating_sub(suffix)..size,
+        _ => return Ok(None),
+    };
+    if range.is_empty() {
+        let text =
+            format!("invalid range {header:.64}: it must begin within the file's {size} bytes");
+        return Err(FileFailure::new(BlobCode::InvalidRange, text));
+    }
+    Ok(Some(range))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn a_range_is_cut_to_the_file_ignored_or_refused() {
+        for (header, expected) in [
+            ("bytes=0-0", Some(0..1)),
+            ("bytes=2-33554431", Some(2..10)),
+            ("bytes=0-18446744073709551615", Some(0..10)),
+            ("bytes=9-", Some(9..10)),
+            ("bytes=-3", Some(7..10)),
+            ("bytes=-30", Some(0..10)),
+            ("bytes=0-1,4-5", None),
+            ("bytes=5-4", None),
+            ("lines=0-1", None),
+        ] {
+            assert_eq!(parse(header, 10).unwrap(), expected, "{header}");
+        }
+        for (header, size) in [
+            ("bytes=10-", 10),
+            ("bytes=10-20", 10),
+            ("bytes=-0", 10),
+            ("bytes=0-5", 0),
+        ] {
+            assert!(parse(header, size).is_err(), "{header}");
+        }
+    }
+}

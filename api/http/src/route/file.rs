@@ -1,0 +1,161 @@
+//! `/admin/files`: back ends list, read, store and delete the hub's files.
+
+use std::collections::BTreeMap;
+
+use actix_web::http::StatusCode;
+use roost_model::HubName;
+use roost_model::file::{FileName, StoredFile};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::{ErrorBody, RawBody};
+use crate::error::{ApiError, FileFailure};
+use crate::files::{self, LongBody};
+use crate::query::Query;
+use crate::respond::{self, Answer};
+
+/// The files of one page, by default and at most.
+const PAGE_FILES: u64 = 250;
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = File)]
+#[serde(rename_all = "camelCase")]
+struct FileDocument {
+    name: String,
+    /// Where a policy reads it with the Blob protocol.
+    url: String,
+    size_in_bytes: u64,
+    etag: String,
+    last_modified: String,
+    /// The device that has uploaded it; null for a file of a back end.
+    device_id: Option<String>,
+    content_type: Option<String>,
+    /// In hex. Known for the files of back ends.
+    sha256: Option<String>,
+    /// The writer's headers `x-ms-meta-*`.
+    metadata: BTreeMap<String, String>,
+    /// Its copy in an object store, once the nodes no longer hold it.
+    object_url: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct FilePage {
+    /// By name.
+    value: Vec<FileDocument>,
+    /// `after` for the next page; null after the last.
+    next: Option<String>,
+}
+
+impl FileDocument {
+    fn new(file: StoredFile, hub: &HubName) -> FileDocument {
+        let hex = |digest: [u8; 32]| digest.map(|byte| format!("{byte:02x}")).concat();
+        FileDocument {
+            name: file.name.to_string(),
+            url: file.name.url(hub),
+            size_in_bytes: file.content.size,
+            etag: file.etag.to_string(),
+            last_modified: file.modified_at.to_iso(),
+            device_id: file.device.map(|device| device.to_string()),
+            content_type: file.headers.content_type,
+            sha256: file.headers.sha256.map(hex),
+            metadata: file.headers.metadata,
+            object_url: file.object.map(|object| object.url),
+        }
+    }
+}
+
+/// Lists files by name. Roost's own.
+#[utoipa::path(get, path = "/admin/files", tag = "service", operation_id = "listFiles",
+    params(("prefix" = Option<String>, Query, description = "The beginning of the names, such as `camera-1/`"),
+        ("after" = Option<String>, Query, description = "`next` of the page before"),
+        ("max" = Option<u64>, Query, minimum = 1, maximum = 250, description = "250 by default")),
+    responses(
+        (status = 200, body = FilePage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    // Names have blanks, which HTTP libraries write as plus signs.
+    let query = Query::parse(&call.request.query_string().replace('+', "%20"))?;
+    let prefix = query.get("prefix")?.unwrap_or_default();
+    let after = query.get("after")?.map(FileName::parse).transpose();
+    let after = after.map_err(|error| ApiError::invalid(format!("invalid `after`: {error}")))?;
+    let most = query.number("max", 1..=PAGE_FILES, PAGE_FILES)? as usize;
+    let files = call.hub().list_files(prefix, after.as_ref(), most).await?;
+    respond::document(&FilePage {
+        next: files.get(most - 1).map(|last| last.name.to_string()),
+        value: files
+            .into_iter()
+            .map(|file| FileDocument::new(file, &call.edge().hub()))
+            .collect(),
+    })
+}
+
+/// Reads a file or a range of it. Roost's own.
+#[utoipa::path(get, path = "/admin/files/{path}", tag = "service", operation_id = "getFile",
+    params(("path" = String, Path, description = "The file's name, with slashes"),
+        ("Range" = Option<String>, Header, description = "One range of bytes")),
+    responses(
+        (status = 200, content((RawBody = "application/octet-stream")), headers(("ETag" = String))),
+        (status = 206, content((RawBody = "application/octet-stream")), headers(("Content-Range" = String))),
+        (status = 304), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 416, body = ErrorBody),
+        (status = 502, description = "The object store that has the file cannot be read", body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let file = files::find(&call).await?;
+    Ok(files::download(&call, &file).await?)
+}
+
+/// Stores a file, in place of any of the same name. Roost's own.
+///
+/// The body may take any time, but must not be silent for 60 s. Nobody is notified.
+#[utoipa::path(put, path = "/admin/files/{path}", tag = "service", operation_id = "putFile",
+    params(("path" = String, Path, description = "The file's name, with slashes"),
+        ("If-None-Match" = Option<String>, Header, description = "`*` refuses to replace a file"),
+        ("Content-MD5" = Option<String>, Header, description = "The MD5 that the body must have, in base64")),
+    request_body(content((RawBody = "application/octet-stream"))),
+    responses(
+        (status = 201, body = FileDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 403, description = "The hub has no room", body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 412, body = ErrorBody), (status = 413, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let mut body = LongBody::take(&mut call)?;
+    let file = match Box::pin(store(&call, &mut body)).await {
+        Ok(file) => FileDocument::new(file, &call.edge().hub()),
+        Err(failure) => {
+            body.discard().await;
+            return Err(failure.into());
+        }
+    };
+    let sha256 = file.sha256.as_deref().unwrap_or_default();
+    Record::set_details(
+        &call.request,
+        &format!("bytes={}; sha256={sha256}", file.size_in_bytes),
+    );
+    respond::tagged(StatusCode::CREATED, &file.etag, &file)
+}
+
+/// Deletes a file. Its copy in an object store stays there. Roost's own.
+#[utoipa::path(delete, path = "/admin/files/{path}", tag = "service", operation_id = "deleteFile",
+    params(("path" = String, Path, description = "The file's name, with slashes")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    files::delete(&call).await?;
+    respond::nothing()
+}
+
+async fn store(call: &Call, body: &mut LongBody) -> Result<StoredFile, FileFailure> {
+    let (name, headers) = (files::name(call)?, call.headers());
+    let condition = files::write_condition(headers, call.hub().file(&name).await?.as_ref())?;
+    let (properties, md5) = (
+        files::properties(headers, true)?,
+        files::content_md5(headers, true)?,
+    );
+    Ok(call
+        .hub()
+        .put_file(name, body.stream(md5), properties, condition)
+        .await?)
+}

@@ -1,0 +1,70 @@
+//! `/messages/serviceBound/fileNotifications`: back ends receive and settle the notifications of uploaded files.
+
+use actix_web::HttpResponse;
+use actix_web::http::header;
+use roost_model::Settlement;
+use roost_model::file::FileNotification;
+
+use super::devicebound::lock;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::respond::{self, Answer};
+
+/// Receives the next notification of an uploaded file, and locks it.
+///
+/// The body has `deviceId`, `blobUri`, `blobName`, `lastUpdatedTime`, `blobSizeInBytes` and `enqueuedTimeUtc`. `ETag` is
+/// the token, in quotes, with which the notification is settled. The lock lasts for `files.notification_lock`.
+#[utoipa::path(get, path = "/messages/serviceBound/fileNotifications", tag = "service",
+    operation_id = "receiveFileNotification",
+    responses(
+        (status = 200, content((Object = "application/vnd.microsoft.iothub.filenotification.json")),
+            headers(("ETag" = String))),
+        (status = 204, description = "There is none"),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let Some(received) = call.hub().receive_file_notification().await? else {
+        return respond::nothing();
+    };
+    let (notification, hub) = (&received.notification, call.edge().hub());
+    Ok(HttpResponse::Ok()
+        .insert_header((header::CONTENT_TYPE, FileNotification::CONTENT_TYPE))
+        .insert_header((header::ETAG, format!("\"{}\"", received.lock)))
+        .insert_header(("iothub-userid", hub.to_string()))
+        .insert_header(("iothub-enqueuedtime", notification.enqueued_at.to_iso()))
+        .insert_header(("iothub-expiry", notification.expires_at.to_iso()))
+        .insert_header((
+            "iothub-deliverycount",
+            notification.delivery_count.to_string(),
+        ))
+        .body(notification.to_json(&hub).to_string()))
+}
+
+/// Completes a notification: it is not delivered again.
+#[utoipa::path(delete, path = "/messages/serviceBound/fileNotifications/{lock}", tag = "service",
+    operation_id = "completeFileNotification",
+    params(("lock" = String, Path, description = "The token from `ETag`")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 412, description = "The notification is not, or no longer, locked under the token",
+            body = ErrorBody)))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    settle(&call, Settlement::Complete).await
+}
+
+/// Abandons a notification: it can be received again.
+#[utoipa::path(post, path = "/messages/serviceBound/fileNotifications/{lock}/abandon", tag = "service",
+    operation_id = "abandonFileNotification",
+    params(("lock" = String, Path, description = "The token from `ETag`")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 412, body = ErrorBody)))]
+pub(crate) async fn abandon(call: Call) -> Answer {
+    settle(&call, Settlement::Abandon).await
+}
+
+async fn settle(call: &Call, how: Settlement) -> Answer {
+    call.hub()
+        .settle_file_notification(lock(call)?, how)
+        .await?;
+    respond::nothing()
+}

@@ -1,0 +1,136 @@
+//! `/devices/{id}/files`: a device asks for a place to write a file, and reports the result.
+//!
+//! Source: IoT Hub developer guide, "Upload files with IoT Hub".
+
+use roost_actors::client::FileError;
+use roost_model::DeviceId;
+use roost_model::file::{CONTAINER, FileRefusal};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use super::blob::sas_token;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+use crate::{certificate, headers};
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct FileUploadRequest {
+    /// The file's name within the device's folder. It may have slashes.
+    blob_name: String,
+}
+
+/// The parts of the URL `https://{hostName}/{containerName}/{blobName}{sasToken}`.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct FileUploadTarget {
+    /// Names the upload in the device's report.
+    correlation_id: String,
+    host_name: String,
+    container_name: &'static str,
+    /// With the device's id in front.
+    blob_name: String,
+    /// Begins with a question mark.
+    sas_token: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct FileUploadResult {
+    /// Required unless it is in the path.
+    correlation_id: Option<String>,
+    is_success: bool,
+    /// Logged if the upload has failed.
+    #[schema(value_type = Option<i32>)]
+    status_code: Option<Value>,
+    /// Logged if the upload has failed.
+    #[schema(value_type = Option<String>)]
+    status_description: Option<Value>,
+}
+
+/// Starts an upload, and answers with the URL at which the device writes the file.
+#[utoipa::path(post, path = "/devices/{id}/files", tag = "device", operation_id = "startFileUpload",
+    params(("id" = String, Path, description = "Device id, case-sensitive")),
+    request_body = FileUploadRequest,
+    responses(
+        (status = 200, body = FileUploadTarget), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 403, description = "The device has too many unfinished uploads (403006), or the hub has no room \
+            (403002)", body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn start(mut call: Call) -> Answer {
+    let device = authenticate(&call).await?;
+    let request: FileUploadRequest = call.json().await?;
+    let upload = call.hub().start_upload(&device, &request.blob_name).await?;
+    respond::document(&FileUploadTarget {
+        correlation_id: upload.token.upload.to_string(),
+        host_name: upload_host(&call),
+        container_name: CONTAINER,
+        blob_name: upload.name.to_string(),
+        sas_token: sas_token(&upload),
+    })
+}
+
+/// Reports the result of an upload. After a success the back end is notified.
+#[utoipa::path(post, path = "/devices/{id}/files/notifications", tag = "device", operation_id = "finishFileUpload",
+    params(("id" = String, Path, description = "Device id, case-sensitive")),
+    request_body = FileUploadResult,
+    responses(
+        (status = 204),
+        (status = 400, description = "The upload is unknown (400015), has expired (400016), or has no file although \
+            it is reported as a success", body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn finish(mut call: Call) -> Answer {
+    let device = authenticate(&call).await?;
+    let result: FileUploadResult = call.json().await?;
+    let id = Some(call.params.get("correlationId")).filter(|id| !id.is_empty());
+    let id = id.or(result.correlation_id.as_deref());
+    let id = id.ok_or_else(|| {
+        ApiError::missing("correlationId is missing: it must be in the path or in the body")
+    })?;
+    let upload = id
+        .parse()
+        .map_err(|_| FileError::from(FileRefusal::UnknownUpload))?;
+    call.hub()
+        .finish_upload(&device, upload, result.is_success)
+        .await?;
+    if !result.is_success {
+        let short = |value: Option<Value>| value.map(|value| format!("{:.200}", value.to_string()));
+        let (status, description) = (short(result.status_code), short(result.status_description));
+        let hub = call.edge().hub_label();
+        tracing::info!(hub, %device, %upload, status, description, "a device reports a failed upload");
+    }
+    respond::nothing()
+}
+
+/// Reports the result of the upload that the path names.
+#[utoipa::path(post, path = "/devices/{id}/files/notifications/{correlationId}", tag = "device",
+    operation_id = "finishNamedFileUpload",
+    params(("id" = String, Path, description = "Device id, case-sensitive"),
+        ("correlationId" = String, Path, description = "From the upload's start")),
+    request_body = FileUploadResult,
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn finish_named(call: Call) -> Answer {
+    finish(call).await
+}
+
+async fn authenticate(call: &Call) -> Result<DeviceId, ApiError> {
+    let credential = certificate::credential(&call.request)?;
+    let host = call.device_host(&credential);
+    call.edge().admit(call.device()?, &host, credential).await?;
+    call.device_id()
+}
+
+/// The host that the device has dialed, since it can reach that one. An upload's token names no hub, so a host that
+/// would select another hub is replaced by this hub's name.
+fn upload_host(call: &Call) -> String {
+    let dialed = headers::host(&call.request);
+    match call.state().edge.for_request(&dialed, None) {
+        Ok(edge) if !dialed.is_empty() && edge.unit().id() == call.edge().unit().id() => dialed,
+        _ => call.edge().hub().to_string(),
+    }
+}

@@ -1,0 +1,51 @@
+//! `roost files list`
+
+use clap::Args;
+
+use super::{size, text};
+use crate::client::service::{ServiceClient, TargetArgs};
+use crate::output::{json, one_line, say};
+
+/// List files by name, with the time of their upload and their size
+#[derive(Debug, Args)]
+pub(super) struct ListArgs {
+    /// Only names that begin with this, such as `camera-1/`
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+
+    /// Print the files as JSON, one a line
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ListArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let mut page = client.list_files(&self.prefix, None).await?;
+        if page.value.is_empty() && !self.json {
+            eprintln!("there are no such files");
+        }
+        loop {
+            for file in &page.value {
+                if self.json {
+                    say!("{}", json(file)?);
+                } else {
+                    let (modified, name) = (text(file, "lastModified"), text(file, "name"));
+                    say!(
+                        "{}  {:>11}  {}",
+                        one_line(modified),
+                        size(file, "sizeInBytes"),
+                        one_line(name)
+                    );
+                }
+            }
+            let Some(after) = page.next else {
+                return Ok(());
+            };
+            page = client.list_files(&self.prefix, Some(&after)).await?;
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The hub's files: listing, reading, storing and deleting them, and their notifications.
+
+use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, RANGE};
+use reqwest::{Body, Method, Response};
+use roost_model::file::FileName;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{ServiceClient, ServiceError};
+
+const NOTIFICATIONS: [&str; 3] = ["messages", "serviceBound", "fileNotifications"];
+
+/// Files in the order of their names.
+#[derive(Debug, Deserialize)]
+pub(crate) struct FilePage {
+    pub(crate) value: Vec<Value>,
+    /// The name after which the next page begins.
+    pub(crate) next: Option<String>,
+}
+
+/// A file on its way to the hub.
+#[derive(Debug)]
+pub(crate) struct NewFile<'a> {
+    pub(crate) body: Body,
+    /// Unknown for a pipe.
+    pub(crate) length: Option<u64>,
+    pub(crate) content_type: Option<&'a str>,
+    pub(crate) may_replace: bool,
+}
+
+impl ServiceClient {
+    /// A page of the files whose names begin with `prefix`.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn list_files(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<FilePage, ServiceError> {
+        let mut query = vec![("prefix", prefix)];
+        query.extend(after.map(|after| ("after", after)));
+        self.get(&["admin", "files"], &query).await?.json().await
+    }
+
+    /// A file, or with `resume` the rest of its version with that entity tag, from that offset.
+    ///
+    /// # Errors
+    /// There is no such file, it has changed, or the hub refuses otherwise.
+    pub(crate) async fn read_file(
+        &self,
+        name: &FileName,
+        resume: Option<(&str, u64)>,
+    ) -> Result<Response, ServiceError> {
+        let mut request = self.request(Method::GET, &["admin", "files", name.as_str()], &[]);
+        if let Some((etag, offset)) = resume {
+            request = request
+                .header(IF_MATCH, etag)
+                .header(RANGE, format!("bytes={offset}-"));
+        }
+        Ok(self.send(request).await?.into_response())
+    }
+
+    /// Stores a file, and returns its document.
+    ///
+    /// # Errors
+    /// The file exists and may not be replaced, is past a limit, or the hub refuses otherwise.
+    pub(crate) async fn put_file(
+        &self,
+        name: &FileName,
+        file: NewFile<'_>,
+    ) -> Result<Value, ServiceError> {
+        let mut request = self.request(Method::PUT, &["admin", "files", name.as_str()], &[]);
+        if let Some(length) = file.length {
+            request = request.header(CONTENT_LENGTH, length);
+        }
+        if let Some(content_type) = file.content_type {
+            request = request.header(CONTENT_TYPE, content_type);
+        }
+        if !file.may_replace {
+            request = request.header(IF_NONE_MATCH, "*");
+        }
+        self.send(request.body(file.body)).await?.json().await
+    }
+
+    /// Locks the next file notification, and returns its lock token and its body.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn receive_file_notification(
+        &self,
+    ) -> Result<Option<(String, Value)>, ServiceError> {
+        let answer = self.get(&NOTIFICATIONS, &[]).await?;
+        let Some(lock) = answer
+            .header("etag")
+            .map(|tag| tag.trim_matches('"').to_owned())
+        else {
+            return Ok(None);
+        };
+        Ok(Some((lock, answer.json().await?)))
+    }
+
+    /// Removes a locked notification from the queue.
+    ///
+    /// # Errors
+    /// The lock has expired, or the hub refuses otherwise.
+    pub(crate) async fn complete_file_notification(&self, lock: &str) -> Result<(), ServiceError> {
+        self.delete(&[&NOTIFICATIONS[..], &[lock]].concat())
+            .await
+            .map(drop)
+    }
+}

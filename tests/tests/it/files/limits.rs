@@ -1,0 +1,95 @@
+//! The limits that a hub's settings and a node's disk put on files.
+
+use roost_chaos::harness::until;
+use roost_model::ErrorCode;
+
+use super::*;
+use crate::fixture::{OwnHub, SOON, refused};
+
+async fn set(hub: &OwnHub, files: Value) {
+    hub.call(
+        Method::PATCH,
+        "/admin/hub",
+        Some(&json!({ "files": files })),
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn sizes_and_times_are_limited_by_the_settings() {
+    let hub = OwnHub::start("file-limits", 231, 1, &[]).await;
+    set(
+        &hub,
+        json!({ "max_file_size": "1 MB", "max_total_size": "1500 KB" }),
+    )
+    .await;
+    let device = hub.device("camera").await;
+
+    let upload = Upload::start(hub.owner(), &device, "a").await;
+    let too_large = blob_error(upload.put(data(1_000_001)), 413, "RequestBodyTooLarge").await;
+    assert!(too_large.contains("files.max_file_size"), "{too_large}");
+    let without_length = reqwest::Body::wrap_stream(futures::stream::iter([std::io::Result::Ok(
+        data(9_000_000),
+    )]));
+    blob_error(upload.put(without_length), 413, "RequestBodyTooLarge").await;
+    expect(upload.put_block("a", data(600_000)), 201).await;
+    blob_error(
+        upload.put_block("b", data(600_000)),
+        413,
+        "RequestBodyTooLarge",
+    )
+    .await;
+    blob_error(upload.put_list(&["a", "a"]), 413, "RequestBodyTooLarge").await;
+    expect(upload.put(data(1_000_000)), 201).await;
+
+    let second = Upload::start(hub.owner(), &device, "b").await;
+    let no_room = blob_error(second.put(data(600_000)), 413, "RequestBodyTooLarge").await;
+    assert!(no_room.contains("files.max_total_size"), "{no_room}");
+    delete(&hub.owner(), "camera/a").await;
+    expect(second.put(data(600_000)), 201).await;
+
+    set(&hub, json!({ "upload_ttl": "1s" })).await;
+    let short = Upload::start(hub.owner(), &device, "c").await;
+    let has_expired = async || {
+        let status = short
+            .request(Method::HEAD, "")
+            .send()
+            .await
+            .unwrap()
+            .status();
+        (status == 403).then_some(()).ok_or(status)
+    };
+    until("the token expires", SOON, has_expired).await.unwrap();
+    blob_error(short.put("late"), 403, "AuthorizationFailure").await;
+    // The hub forgets an upload soon after it has expired.
+    let report = expect(short.report(&device, true), 400).await;
+    let codes = [
+        ErrorCode::ExpiredFileUploadCorrelationId,
+        ErrorCode::InvalidFileUploadCorrelationId,
+    ];
+    assert!(
+        codes
+            .map(ErrorCode::name)
+            .contains(&header(&report, "iothub-errorcode"))
+    );
+}
+
+#[tokio::test]
+async fn a_full_disk_refuses_uploads_at_their_start_and_shows_in_the_status() {
+    let hub = OwnHub::start(
+        "file-disk",
+        232,
+        1,
+        &[("FILES__MIN_FREE_SPACE", "1000000GiB")],
+    )
+    .await;
+    let device = hub.device("camera").await;
+    let start = post(&hub.owner(), &device, "", &json!({ "blobName": "a" }));
+    refused("a device's upload", start, ErrorCode::IotHubQuotaExceeded).await;
+    let put = hub.request(Method::PUT, "/admin/files/a").body("abc");
+    refused("a back end's file", put, ErrorCode::IotHubQuotaExceeded).await;
+    assert_eq!(
+        hub.call(Method::GET, "/admin/files-status", None).await["isDiskFull"],
+        true
+    );
+}
