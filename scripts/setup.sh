@@ -41,6 +41,12 @@ has_libfaketime() { # gives a node of the chaos tests a wall clock of its own
   find /usr/lib -maxdepth 3 -name 'libfaketimeMT.so.1' -print -quit | grep -q .
 }
 
+need_ssh() {
+  need openssh-client command -v ssh
+  need openssh-server test -x /usr/sbin/sshd
+  need rsync command -v rsync
+}
+
 need_servers() {
   need mosquitto type -P mosquitto
   need mosquitto-clients type -P mosquitto_pub
@@ -48,6 +54,7 @@ need_servers() {
   need nats-server type -P nats-server
   need influxdb type -P influxd
   need nginx-light type -P nginx
+  need libnginx-mod-stream test -e /usr/lib/nginx/modules/ngx_stream_module.so
   need pgbouncer type -P pgbouncer
   need openssl type -P openssl
 }
@@ -63,6 +70,10 @@ install_missing() {
   echo "installing ${missing[*]}"
   as_root "apt-get update -q && DEBIAN_FRONTEND=noninteractive \
 apt-get install -y -q --no-install-recommends ${missing[*]}"
+  # The tests start an SSH server of their own; Debian's would open this machine to the network.
+  if [[ " ${missing[*]} " == *" openssh-server "* ]] && [ -d /run/systemd/system ]; then
+    as_root "systemctl disable --now ssh"
+  fi
 }
 
 check_toolchain() {
@@ -104,13 +115,17 @@ for argument; do
       need npm command -v npm
       need procps type -P kill
       need xz-utils command -v xz
+      need_ssh
       # With these packages Debian starts servers, which a developer's machine is spared.
       if [ -n "${CI:-}" ]; then
         need_servers
         need prometheus type -P promtool
       fi
       ;;
-    servers) need_servers ;;
+    servers)
+      need_servers
+      need_ssh
+      ;;
     faults)
       need iproute2 command -v ip
       need nftables command -v nft

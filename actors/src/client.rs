@@ -2,6 +2,7 @@
 
 mod authorities;
 mod configuration;
+mod device_stream;
 mod documents;
 mod events;
 mod export;
@@ -45,6 +46,10 @@ pub use crate::wire::registry::{
 pub use crate::wire::routing::LaneReport;
 pub use crate::wire::trouble::{Trouble, TroubleKind};
 pub use crate::wire::twin::TwinChange;
+pub use device_stream::{
+    GuestStream, HostedStream, JoinedStream, PipeEnd, PipeReceiver, PipeSender, StreamCall,
+    StreamCut, StreamPipe, StreamTicket,
+};
 pub use events::{EventPage, StoredEvent};
 pub use export::{ExportedIdentity, Exporter};
 pub use files::{

@@ -1,5 +1,6 @@
 //! The device side, at the node that holds a device's socket. The protocols call [`DeviceClient`].
 
+mod device_stream;
 mod link;
 mod method;
 mod queue;
@@ -19,6 +20,7 @@ use crate::node::settings::Settings;
 use crate::wire::error::HubError;
 
 pub use crate::node::Delivery;
+pub use crate::node::device_stream::offer::{StreamOffer, StreamReply};
 pub use crate::node::link::SendFailure;
 pub use crate::node::method::{MethodReply, MethodRequest};
 pub use crate::node::session::EdgeSession;

@@ -8,7 +8,9 @@
 
 mod activity;
 mod admission;
+mod agent;
 pub(crate) mod device;
+mod device_stream;
 mod duties;
 mod events;
 mod files;

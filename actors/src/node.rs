@@ -1,6 +1,7 @@
 //! The state that a node keeps for one hub, whatever it leads, and the requests that it answers from that state.
 
 pub mod auth;
+pub(crate) mod device_stream;
 pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod export;
@@ -38,6 +39,8 @@ use crate::wire::error::HubError;
 use crate::wire::queue::ReceivedMessage;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{AtNode, Request};
+use device_stream::DeviceStreams;
+use device_stream::offer::StreamOffer;
 use drain::DrainPacer;
 use files::{FileStorage, Files};
 use identity_quota::IdentityCounts;
@@ -71,6 +74,7 @@ pub(crate) struct Context {
     pub(crate) trust: TrustCache,
     pub(crate) links: DashMap<PartitionId, LinkHandle>,
     pub(crate) invocations: Invocations,
+    pub(crate) streams: DeviceStreams,
     /// Readers of the event stream whose links this node holds.
     pub(crate) readers: ReaderTable,
     /// The partition that is asked first for feedback, so that none is always last.
@@ -127,6 +131,8 @@ pub enum Delivery {
         /// JSON with `$version`: the changed properties, or all of them.
         patch: Bytes,
     },
+    /// A request for a device stream: the device is to accept or reject it.
+    Stream(Box<StreamOffer>),
 }
 
 /// Hands a call to the part of this node that serves it, so that the asking side imports no server.
@@ -173,6 +179,7 @@ impl Context {
             trust: TrustCache::default(),
             links: DashMap::new(),
             invocations: Invocations::new(first_number),
+            streams: DeviceStreams::default(),
             readers: ReaderTable::new(first_number),
             feedback_turn: AtomicU16::new(0),
             index_reports: IndexUseReports::default(),

@@ -8,10 +8,11 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 26 and 12) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 28 and 13) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release knows its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod credential;
+pub(crate) mod device_stream;
 pub(crate) mod encoding;
 pub(crate) mod error;
 pub(crate) mod events;
@@ -32,6 +33,7 @@ pub(crate) mod telemetry;
 pub(crate) mod trouble;
 pub(crate) mod twin;
 
+use roost_model::device_stream::StreamSummary;
 use roost_model::file::{StoredFile, UploadId};
 use roost_model::routing::SetAside;
 use roost_model::{FeedbackBatch, LockToken, SymmetricKeys};
@@ -132,6 +134,18 @@ request::requests! {
         ReadFileUsage [27, 5] -> [0] files::FileUsage, AtLeader, Always, 6;
         CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
         HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
+    }
+    device_stream {
+        FindStreamSession [26, 0]
+            -> [0] Option<device_stream::StreamSession>, AtDeviceActor, Always, 6;
+        VerifyStreamCredential [26, 1] -> [0] (), AtLeader, Always, 6;
+        StoreStreamEvent [26, 2] -> [0] (), AtLeader, IfNotStarted, 6;
+        CountStreams [12, 0] -> [0] device_stream::StreamCounts, AtNode, Always, 6;
+        OfferStream [12, 1] -> [0] device_stream::OfferResult, AtNode, IfNotStarted, 6;
+        ClaimStream [12, 2] -> [0] device_stream::Claimed, AtNode, IfNotStarted, 6;
+        ListStreams [12, 3] -> [0] Vec<StreamSummary>, AtNode, Always, 6;
+        CloseStream [12, 4] -> [0] bool, AtNode, Always, 6;
+        RevalidateStreams [12, 5] -> [0] (), AtNode, Always, 6;
     }
     trouble {
         ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always, 2;

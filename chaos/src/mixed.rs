@@ -5,6 +5,7 @@
 //! devices: report, follow desired properties, take messages, run methods ──┐
 //! back ends: write and read twins, send messages, call methods             ├─► ledgers ─► invariants
 //! readers: feedback, and in the end every change of every twin ────────────┘
+//! tunnels: connections through `roost tunnel` at each node to `roost agent`, with an invariant of their own
 //! nemesis: find the busiest node, kill -9, wait until work goes on, start it again, wait until even
 //! ```
 //!
@@ -29,6 +30,7 @@ mod sdk;
 mod session;
 mod stage;
 mod topic;
+mod tunnel;
 mod work;
 mod workload;
 
@@ -47,6 +49,7 @@ use anyhow::Context;
 use crate::harness::{EVERYTHING, Fleet, FleetPlan, Logs, Patience};
 use crate::load::Pace;
 use nemesis::Nemesis;
+use tunnel::Tunnels;
 
 const NODES: u64 = 3;
 /// As many for each node, so that none is always the busiest one.
@@ -72,6 +75,8 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
         pace: Pace::Rate(RATE),
     };
     let work = Work::start(&fleet, hands).await?;
+    let tunnels = Tunnels::start(&fleet, NODES).await?;
+    tunnels.goes_on(PATIENCE).await?;
     let mut nemesis = Nemesis::new(fleet, plan.hasty);
     let mut hits = Vec::new();
     for number in 1..=plan.rounds {
@@ -79,9 +84,11 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
         let hit = hit.with_context(|| format!("round {number}"))?;
         println!("round {number}: {hit}");
         hits.push(hit);
+        tunnels.goes_on(PATIENCE).await?;
     }
     let excuses = hits.iter().map(Hit::excuse).collect();
-    let done = work.finish(&nemesis.fleet, 1, hits, excuses).await?;
+    let mut done = work.finish(&nemesis.fleet, 1, hits, excuses).await?;
+    tunnels.add_to(&mut done.report);
     Ok(done.report)
 }
 

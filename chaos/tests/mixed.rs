@@ -52,6 +52,7 @@ fn saw_enough(report: &Report) {
         ("devices disabled", evidence.revocations, 30),
         ("uploads", evidence.uploads, 50),
         ("replicas", evidence.replicas, 45),
+        ("connections through tunnels", evidence.tunnelled, 30),
         ("telemetry", report.telemetry.acked, 1000),
     ] {
         assert!(seen >= enough, "too little to tell anything: {seen} {what}");

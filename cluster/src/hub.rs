@@ -159,6 +159,15 @@ impl Hub {
         self.shared().network.open(to, lane, kind, header).await
     }
 
+    /// As [`Hub::open`], on a connection that carries device streams only.
+    ///
+    /// # Errors
+    /// [`CallError`] when the peer cannot be reached, or its release knows no device streams.
+    pub async fn open_tunnel(&self, to: NodeId, header: Bytes) -> Result<Stream, CallError> {
+        let (kind, header) = self.envelope(message_kinds::SERVICE_STREAM, header);
+        self.shared().network.open_tunnel(to, kind, header).await
+    }
+
     /// Whether the hub was deleted.
     pub fn is_deleted(&self) -> bool {
         self.shared().meta_state.borrow().is_deleted(self.id())

@@ -1,9 +1,10 @@
 //! Checks a device's credential against the registry and the hub's settings.
 
 use roost_cluster::blocking;
+use roost_model::device_stream::is_agent;
 use roost_model::{
-    AuthScope, Authentication, ConnectionEpoch, ErrorCode, Identity, IdentityRecord, Level, Status,
-    SymmetricKeys,
+    AuthKind, AuthScope, Authentication, ConnectionEpoch, ErrorCode, Identity, IdentityRecord,
+    Level, Status, SymmetricKeys,
 };
 use roost_partition::{Detach, DetachReason};
 
@@ -40,9 +41,29 @@ async fn check_admission(
     credential: &Credential,
 ) -> Result<(IdentityRecord, Proof), Refused> {
     let record = leadership.registered(identity)?;
-    let proof = verify_credential(leadership, &record, credential).await?;
+    let proof = match verify_credential(leadership, &record, credential).await {
+        Err(refused) => match (credential, agents_device(leadership, identity)?) {
+            (Credential::Certificate(_), Some(device)) => {
+                verify_credential(leadership, &device, credential).await?
+            }
+            _ => return Err(refused),
+        },
+        Ok(proof) => proof,
+    };
     check_enabled(leadership, &record)?;
     Ok((record, proof))
+}
+
+/// The device whose certificate is valid for this identity too: only that of the agent's module, and only once all
+/// nodes know of it.
+pub(super) fn agents_device(
+    leadership: &Leadership,
+    identity: &Identity,
+) -> Result<Option<IdentityRecord>, Refused> {
+    if !is_agent(identity) || leadership.context.meta.borrow().level < Level::DOCUMENTS {
+        return Ok(None);
+    }
+    leadership.identity(&Identity::device(identity.device.clone()))
 }
 
 /// The identity, if it exists and may connect.
@@ -69,7 +90,7 @@ fn check_enabled(leadership: &Leadership, record: &IdentityRecord) -> Result<(),
 }
 
 /// Checks a device's credential against its record and the hub's policies and authorities.
-async fn verify_credential(
+pub(super) async fn verify_credential(
     leadership: &Leadership,
     record: &IdentityRecord,
     credential: &Credential,
@@ -109,14 +130,23 @@ fn device_keys(
     })
 }
 
-/// Whether a module's session relies on a key that its device has still. Both records may change on their own.
-fn has_device_key(
+/// Whether a module's session relies on a credential that its device has still. Both records may change on their own.
+async fn has_device_credential(
     leadership: &Leadership,
     identity: &Identity,
+    credential: &Credential,
     proof: &Proof,
 ) -> Result<bool, Refused> {
     if !identity.is_module() || proof.method.scope != AuthScope::Device {
         return Ok(true);
+    }
+    if proof.method.kind == AuthKind::X509 {
+        let Some(device) = agents_device(leadership, identity)? else {
+            return Ok(false);
+        };
+        return Ok(verify_credential(leadership, &device, credential)
+            .await
+            .is_ok());
     }
     let keys = device_keys(leadership, identity)?;
     Ok(keys.is_some_and(|keys| proof.key.is_some_and(|key| keys.have(key))))
@@ -130,11 +160,14 @@ pub(crate) async fn recheck_grant(
     leadership: &Leadership,
     identity: &Identity,
     epoch: ConnectionEpoch,
+    credential: &Credential,
     proof: &Proof,
 ) -> Result<(), Refused> {
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
-    if settings.grants(&proof.grant, &trust) && has_device_key(leadership, identity, proof)? {
+    if settings.grants(&proof.grant, &trust)
+        && has_device_credential(leadership, identity, credential, proof).await?
+    {
         return Ok(());
     }
     let detach = Detach {

@@ -17,6 +17,7 @@ use crate::wire::registry::{
 };
 use crate::wire::request::Answer;
 use crate::wire::session::CloseReason;
+pub(super) use identity::create_identity;
 
 impl ServeAtLeader for ReadIdentity {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {

@@ -16,10 +16,9 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use roost_cluster::MetaState;
 use roost_model::{
-    AuthScope, Authentication, ConnectionEpoch, ErrorCode, Grant, Identity, IdentityRecord,
-    KeyFingerprint, NodeId,
+    AuthScope, Authentication, ConnectionEpoch, ErrorCode, Grant, Identity, IdentityRecord, NodeId,
 };
-use roost_partition::{Detach, DetachReason, Detached};
+use roost_partition::{Detach, DetachReason, Detached, SessionState};
 
 use super::{Leadership, ServeAtLeader};
 use crate::node::metrics;
@@ -98,7 +97,7 @@ fn revoked_sessions(
         .collect())
 }
 
-/// Ends the sessions of modules that rely on a key which their device no longer has. Await it
+/// Ends the sessions of modules that rely on a credential which their device no longer has. Await it
 /// before acknowledging changes of these devices.
 pub(crate) async fn end_modules_without_key(
     leadership: &Leadership,
@@ -112,8 +111,7 @@ pub(crate) async fn end_modules_without_key(
             let Some(session) = reader.session(&identity) else {
                 continue;
             };
-            let is_devices = session.grant == Grant::Own && session.auth.scope == AuthScope::Device;
-            if is_devices && !has_key(device, session.key) {
+            if session.auth.scope == AuthScope::Device && !has_credential(device, &session) {
                 // The change itself is in the log: to do it again would not be the same.
                 let ended = revoke_session(leadership, identity, session.epoch, session.node).await;
                 ended.map_err(|_| Refused::Unknown)?;
@@ -123,9 +121,11 @@ pub(crate) async fn end_modules_without_key(
     Ok(())
 }
 
-fn has_key(device: &IdentityRecord, key: Option<KeyFingerprint>) -> bool {
+/// False for a thumbprint, as the session does not record which one it matched: the agent connects again.
+fn has_credential(device: &IdentityRecord, session: &SessionState) -> bool {
     match &device.authentication {
-        Authentication::Sas(keys) => key.is_some_and(|key| keys.have(key)),
+        Authentication::Sas(keys) => session.key.is_some_and(|key| keys.have(key)),
+        Authentication::CertificateAuthority => matches!(session.grant, Grant::Authority(_)),
         _ => false,
     }
 }

@@ -8,6 +8,7 @@ use roost_partition::{Attach, Detach, Rejection, Renew, Renewed, Subscribe, Subs
 
 use super::Leadership;
 use super::admission::{admit, recheck_grant};
+use super::agent::register_agent;
 use super::device::{Device, ServeAtDevice};
 use super::partition::PartitionMessage;
 use super::twin::subscribed_desired_version;
@@ -84,6 +85,7 @@ fn then_wake<T: Future>(device: &Device, task: T) -> impl Future<Output = T::Out
 
 /// Checks the credential, makes the connection the identity's session, and ends the one before.
 async fn attach_session(leadership: Leadership, request: AttachSession) -> Answer<AttachSession> {
+    register_agent(&leadership, &request.identity, &request.credential).await?;
     for _ in 0..TRIES {
         let (record, proof) = admit(&leadership, &request.identity, &request.credential).await?;
         let command = attach_command(&request, &record, &proof);
@@ -104,7 +106,14 @@ async fn attach_session(leadership: Leadership, request: AttachSession) -> Answe
                             .await;
                     });
                 }
-                recheck_grant(&leadership, &request.identity, granted.epoch, &proof).await?;
+                recheck_grant(
+                    &leadership,
+                    &request.identity,
+                    granted.epoch,
+                    &request.credential,
+                    &proof,
+                )
+                .await?;
                 let resumed = granted.resumed.unwrap_or_default();
                 let desired_version =
                     subscribed_desired_version(&leadership, &request.identity, resumed)?;
@@ -187,7 +196,7 @@ async fn prove_credential(
         };
         match leadership.try_propose(renew).await? {
             Ok(Renewed::Noted) => {
-                recheck_grant(&leadership, &identity, epoch, &proof).await?;
+                recheck_grant(&leadership, &identity, epoch, &request.credential, &proof).await?;
                 return Ok(proved);
             }
             Ok(Renewed::NotCurrent) => return Err(session_over()),

@@ -1,5 +1,7 @@
 //! Randomness, drawn before something is proposed: applying draws none.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
 use roost_model::{ErrorCode, SymmetricKey, SymmetricKeys, limits};
@@ -61,6 +63,13 @@ pub(crate) fn verification_code() -> Result<String, Refused> {
         let _ = write!(text, "{byte:02X}");
         text
     }))
+}
+
+/// A bearer token of 256 bits. The C SDK would split it at `/`, `&` or `=`.
+pub(crate) fn token() -> Result<String, Refused> {
+    let mut bytes = [0; 32];
+    fill(&mut bytes)?;
+    Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
 fn fill(bytes: &mut [u8]) -> Result<(), Refused> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::device_stream::close_revoked_streams;
 use super::{Context, ServeAtNode};
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
@@ -26,6 +27,7 @@ impl ServeAtNode for AwaitRevision {
         let context = Arc::clone(context);
         context.runtime.clone().spawn(async move {
             let is_known = await_revision(&context, self.revision).await;
+            close_revoked_streams(&context);
             reply.send_result(is_known.then_some(()).ok_or(Refused::Unknown));
         });
     }

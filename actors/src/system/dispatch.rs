@@ -14,6 +14,7 @@ use crate::leader::partition::PartitionMessage;
 use crate::leader::telemetry::serve_append_stream;
 use crate::leader::term::LedPartitions;
 use crate::leader::{Leadership, ServeAtLeader};
+use crate::node::device_stream::accept_pipe;
 use crate::node::export::serve_export;
 use crate::node::files::serve_stream;
 use crate::node::{Context, Dispatch, ServeAtNode};
@@ -63,6 +64,7 @@ impl Service for NodeService {
             StreamPurpose::Append => {
                 context.spawn(serve_append_stream(self.led.get(partition), stream))
             }
+            StreamPurpose::Tunnel { slot, peer } => accept_pipe(&context, slot, peer, stream),
             StreamPurpose::Export { after } => {
                 context.spawn(serve_export(Arc::clone(&context), partition, after, stream))
             }

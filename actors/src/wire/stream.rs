@@ -4,6 +4,7 @@
 //! append: [partition u16]
 //! export: [partition u16][1][the identity after which to begin, as text; empty: at the first]
 //! files:  [0 u16][3]
+//! tunnel: [0 u16][2][slot u64][the client's address, as text]
 //! ```
 
 use bytes::Bytes;
@@ -11,8 +12,9 @@ use roost_model::{Identity, PartitionId};
 
 const EXPORT: u8 = 1;
 const FILES: u8 = 3;
+const TUNNEL: u8 = 2;
 
-/// Why a node opens a stream to a partition's leader.
+/// Why a node opens a stream to another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum StreamPurpose {
     /// To store the telemetry of its sessions.
@@ -21,6 +23,8 @@ pub(crate) enum StreamPurpose {
     Export { after: Option<Identity> },
     /// To write or read the bytes of a file, at any node.
     Files,
+    /// To join the second end of a device stream to the first.
+    Tunnel { slot: u64, peer: String },
 }
 
 impl StreamPurpose {
@@ -33,6 +37,11 @@ impl StreamPurpose {
             }
         }
         header.extend((*self == StreamPurpose::Files).then_some(FILES));
+        if let StreamPurpose::Tunnel { slot, peer } = self {
+            header.push(TUNNEL);
+            header.extend_from_slice(&slot.to_le_bytes());
+            header.extend_from_slice(peer.as_bytes());
+        }
         header.into()
     }
 
@@ -46,6 +55,13 @@ impl StreamPurpose {
                 after: Some(std::str::from_utf8(after).ok()?.parse().ok()?),
             },
             [FILES] => StreamPurpose::Files,
+            [TUNNEL, rest @ ..] => {
+                let (slot, peer) = rest.split_first_chunk()?;
+                StreamPurpose::Tunnel {
+                    slot: u64::from_le_bytes(*slot),
+                    peer: std::str::from_utf8(peer).ok()?.to_owned(),
+                }
+            }
             _ => return None,
         };
         Some((PartitionId(u16::from_le_bytes(*partition)), purpose))

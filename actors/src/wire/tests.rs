@@ -133,6 +133,13 @@ fn stream_headers_keep_their_bytes() {
         (StreamPurpose::Append, &b"\x03\0"[..]),
         (StreamPurpose::Export { after: None }, b"\x03\0\x01"),
         (StreamPurpose::Export { after }, b"\x03\0\x01d/m"),
+        (
+            StreamPurpose::Tunnel {
+                slot: 7,
+                peer: "p".into(),
+            },
+            b"\x03\0\x02\x07\0\0\0\0\0\0\0p",
+        ),
     ] {
         assert_eq!(purpose.header(PartitionId(3)), header);
         assert_eq!(

@@ -210,7 +210,7 @@ impl Edge {
     async fn try_connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
         self.check_connect(&request)
             .inspect_err(|refusal| self.note_claim(&request.identity, refusal))?;
-        let protocol = request.protocol;
+        let (protocol, host) = (request.protocol, request.host);
         let options = AttachOptions {
             identity: request.identity,
             credential: request.credential,
@@ -224,7 +224,7 @@ impl Edge {
         // behind, because the session is dropped there, which detaches it.
         let attached = self.scope.runtime.spawn(async move {
             let slot = scope.devices.attach(options).await?;
-            Ok(Session::new(slot, scope, protocol))
+            Ok(Session::new(slot, scope, protocol, &host))
         });
         attached.await.map_err(|_| Refusal::stopping())?
     }

@@ -33,7 +33,8 @@ pub use proxy_header::InvalidHeader;
 pub use refusal::Refusal;
 pub use request::{ConnectRequest, Departure, Protocol, SendRequest};
 pub use roost_actors::{
-    CloseReason, Credential, Delivery, MethodReply, MethodRequest, ReceivedMessage,
+    CloseReason, Credential, Delivery, MethodReply, MethodRequest, ReceivedMessage, StreamOffer,
+    StreamReply,
 };
 pub use session::{Receipt, Session};
 pub use setting::{ZeroSetting, none_is_zero};

@@ -22,6 +22,8 @@ pub struct Session {
     slot: Arc<EdgeSession>,
     scope: Arc<HubScope>,
     protocol: Protocol,
+    /// The alias by which the device called the hub; none if it used the hub's name.
+    alias: Option<Box<str>>,
     detached: AtomicBool,
     /// Held while subscriptions change.
     subscribing: Arc<Mutex<()>>,
@@ -36,13 +38,21 @@ pub struct Receipt(roost_actors::Receipt);
 // === impl Session ===
 
 impl Session {
-    pub(crate) fn new(slot: Arc<EdgeSession>, scope: Arc<HubScope>, protocol: Protocol) -> Session {
+    pub(crate) fn new(
+        slot: Arc<EdgeSession>,
+        scope: Arc<HubScope>,
+        protocol: Protocol,
+        host: &str,
+    ) -> Session {
+        let name = host.split(':').next().unwrap_or_default();
+        let alias = (!scope.name.matches(host)).then(|| name.into());
         scope.metrics.connected(protocol);
         let detached = AtomicBool::new(false);
         Session {
             slot,
             scope,
             protocol,
+            alias,
             detached,
             subscribing: Arc::default(),
             twin_turn: Mutex::new(()),
@@ -57,6 +67,11 @@ impl Session {
     /// The name of the session's hub, for the log field `hub`.
     pub fn hub_label(&self) -> &str {
         self.scope.name.as_str()
+    }
+
+    /// The name by which the device called the hub, without a port.
+    pub fn host(&self) -> &str {
+        self.alias.as_deref().unwrap_or(self.scope.name.as_str())
     }
 
     /// Orders the sessions of the identity.

@@ -67,6 +67,10 @@ fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'
         ("PUT", "/devices/{id}/modules/{mid}") => "create module",
         ("DELETE", "/devices/{id}/modules/{mid}") => "delete module",
         ("POST", "/devices/keys/regenerate") => "regenerate device keys",
+        ("POST", "/twins/{id}/streams/{name}" | "/twins/{id}/modules/{mid}/streams/{name}") => {
+            "request device stream"
+        }
+        ("DELETE", "/admin/streams/{stream}") => "close device stream",
         ("PUT", "/messages/events/consumerGroups/{cg}") => "create consumer group",
         ("DELETE", "/messages/events/consumerGroups/{cg}") => "delete consumer group",
         ("GET", "/admin/backup/hub" | "/admin/backup/record") => "back up settings",

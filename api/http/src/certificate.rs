@@ -21,9 +21,9 @@ pub(crate) fn store_connection_data(connection: &dyn Any, data: &mut Extensions)
         return;
     };
     data.insert(connection.spelling());
-    let (_, tls) = connection.stream.get_ref();
-    if let Some(shown) = tls.peer_certificates().filter(|shown| !shown.is_empty()) {
-        data.insert(ClientChain(CertificateChain::new(shown)));
+    data.insert(connection.takeover());
+    if let Some(chain) = connection.client_chain() {
+        data.insert(ClientChain(chain));
     }
 }
 

@@ -8,6 +8,7 @@ mod address;
 mod authority;
 mod backup;
 mod blob;
+mod bridge;
 mod bulk;
 mod checkpoint;
 mod cluster;
@@ -38,6 +39,7 @@ mod routing;
 mod routing_dead_letters;
 mod routing_health;
 mod statistics;
+mod stream;
 mod telemetry;
 mod transfer;
 mod twin;
@@ -121,7 +123,7 @@ pub(crate) enum Access {
     Device,
     /// The token of an upload in the query, which the handler checks, or else a policy with ServiceConnect.
     File,
-    /// Anyone: the protocol inside the WebSocket carries the credential.
+    /// Anyone: the protocol inside the WebSocket carries the credential, or the handler checks a stream's token.
     Tunnel,
 }
 
@@ -185,6 +187,10 @@ routes! {
     PUT    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::put_module,
     POST   "/twins/{id}/methods"                       ServiceConnect => method::invoke_device,
     POST   "/twins/{id}/modules/{mid}/methods"         ServiceConnect => method::invoke_module,
+    POST   "/twins/{id}/streams/{name}"                ServiceConnect => stream::request_device,
+    POST   "/twins/{id}/modules/{mid}/streams/{name}"  ServiceConnect => stream::request_module,
+    GET    "/admin/streams"                            ServiceConnect => stream::list,
+    DELETE "/admin/streams/{stream}"                   ServiceConnect => stream::close,
     GET    "/devices/{id}/connection"                  RegistryRead   => connection::device,
     GET    "/devices/{id}/modules/{mid}/connection"    RegistryRead   => connection::module,
     POST   "/devices/keys/regenerate"                  RegistryWrite  => keys::regenerate,
@@ -317,4 +323,5 @@ routes! {
     PUT    "/admin/certificates/{name}/crl"            Owner          => authority::put_crl,
     GET    "/$iothub/websocket"                        Tunnel         => web_socket::open,
     GET    "/$servicebus/websocket"                    Tunnel         => web_socket::open_for_readers,
+    GET    "/bridges/{hub}/{node}/{stream}/{side}"     Tunnel         => bridge::open,
 }

@@ -5,4 +5,4 @@ mod spelling;
 mod stream;
 
 pub(crate) use spelling::Spelling;
-pub(crate) use stream::TlsConnection;
+pub(crate) use stream::{Takeover, TlsConnection};

@@ -80,6 +80,17 @@ impl Operator {
         Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
+    /// A command as it is given, for a process that runs until it is dropped.
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.binary);
+        command
+            .args(arguments)
+            .env("ROOST_CONNECTION_STRING", &self.connection_string)
+            .env("ROOST_CA", &self.ca)
+            .kill_on_drop(true);
+        command
+    }
+
     /// Runs a command as it is given, with this standard input, and returns the bytes of its output.
     ///
     /// # Errors

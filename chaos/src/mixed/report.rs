@@ -74,6 +74,8 @@ pub struct Evidence {
     pub uploads: u64,
     /// Replicas of partitions that were compared in the end.
     pub replicas: u64,
+    /// Connections that came to their end through a tunnel.
+    pub tunnelled: u64,
 }
 
 impl Report {
@@ -176,6 +178,7 @@ impl Evidence {
             sdk_messages: self.sdk_messages + other.sdk_messages,
             uploads: self.uploads + other.uploads,
             replicas: self.replicas + other.replicas,
+            tunnelled: self.tunnelled + other.tunnelled,
         }
     }
 }
@@ -220,12 +223,11 @@ impl fmt::Display for Report {
             sdk_messages,
             uploads,
             replicas,
+            tunnelled,
             ..
         } = self.evidence;
-        writeln!(
-            f,
-            "{changes} changes of twins: {writes} acknowledged, {unknown_done} done without"
-        )?;
+        write!(f, "{changes} changes of twins: {writes} acknowledged")?;
+        writeln!(f, ", {unknown_done} done without")?;
         writeln!(
             f,
             "{versions} versions read or made; {notices} notifications of desired properties"
@@ -241,6 +243,7 @@ impl fmt::Display for Report {
             "{takeovers} sessions taken over; {revocations} devices disabled; {sdk_messages} messages of SDKs"
         )?;
         writeln!(f, "{uploads} files uploaded; {replicas} replicas compared")?;
+        writeln!(f, "{tunnelled} connections through tunnels")?;
         let Findings {
             acked,
             stored,

@@ -1,6 +1,7 @@
 //! The command line: one file per command.
 
 mod addresses;
+mod agent;
 mod backup;
 mod c2d;
 mod ca;
@@ -29,6 +30,7 @@ mod restore;
 mod route;
 mod sas;
 mod simulate;
+mod tunnel;
 mod twin;
 
 use std::time::Duration;
@@ -79,6 +81,8 @@ enum Command {
     Method(method::MethodArgs),
     Twin(twin::TwinArgs),
     Query(query::QueryArgs),
+    Tunnel(tunnel::TunnelArgs),
+    Agent(agent::AgentArgs),
     Route(route::RouteArgs),
     Endpoint(endpoint::EndpointArgs),
     Enrichment(enrichment::EnrichmentArgs),
@@ -125,6 +129,8 @@ impl Cli {
             Command::Method(args) => block_on(args.execute()),
             Command::Twin(args) => block_on(args.execute()),
             Command::Query(args) => block_on(args.execute()),
+            Command::Tunnel(args) => block_on(args.execute()),
+            Command::Agent(args) => block_on(args.execute()),
             Command::Route(args) => block_on(args.execute()),
             Command::Endpoint(args) => block_on(args.execute()),
             Command::Enrichment(args) => block_on(args.execute()),

@@ -18,7 +18,7 @@ mod sse;
 mod target;
 mod trust;
 
-pub(crate) use client::ServiceClient;
+pub(crate) use client::{ServiceClient, http_client};
 pub(crate) use device::{DeviceDraft, KeyKind};
 pub(crate) use error::ServiceError;
 pub(crate) use files::NewFile;

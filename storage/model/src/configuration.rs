@@ -19,10 +19,11 @@ use crate::limits::{
 };
 
 /// The kinds of events that a hub can emit about its devices.
-const EMITTED_SOURCES: [MessageSource; 3] = [
+const EMITTED_SOURCES: [MessageSource; 4] = [
     MessageSource::TwinChange,
     MessageSource::DeviceLifecycle,
     MessageSource::DeviceConnectionState,
+    MessageSource::DeviceStream,
 ];
 
 /// The configuration of a hub. As JSON it has the names and forms of a node's configuration file.

@@ -19,6 +19,7 @@
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
 //! | [`routing`] | routes, endpoints and the language of their conditions |
+//! | [`device_stream`] | ids, paths and summaries of device streams |
 //! | [`partition_hash`] | which partition a device lives in |
 //! | [`error_code`], [`limits`] | the numbers of the service contract |
 //! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
@@ -32,6 +33,7 @@ pub mod channel;
 pub mod codec;
 pub mod configuration;
 pub mod connection_string;
+pub mod device_stream;
 pub mod document;
 pub mod duration;
 mod edge_scope;

@@ -34,6 +34,13 @@ pub const MAX_ALIASES: usize = 256;
 /// Characters of a shared access policy's name.
 pub const MAX_POLICY_NAME_CHARS: usize = 64;
 
+// Device streams: developer guide, "IoT Hub device streams (preview)".
+
+/// Seconds that a device has to answer, that tokens are valid after that, and that one end waits for the other.
+pub const STREAM_HANDSHAKE_SECONDS: u64 = 60;
+/// Characters of a stream's name. Ours.
+pub const MAX_STREAM_NAME_CHARS: usize = 128;
+
 // A hub's share of the meta group. Ours.
 
 /// Stored bytes of a hub's policies, certificate authorities, revocation lists and consumer groups together. It holds

@@ -7,10 +7,10 @@ use roost_model::{CodecError, Level, Timestamp, codec};
 
 use crate::hub_events::HubEvents;
 use crate::op::{
-    self, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint, DeleteIdentity,
-    DeleteLane, Detach, FileCommand, PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin,
-    SaveLane, SaveLaneDeadLetters, SetCheckpoint, Subscribe, TrimEvents, UpdateIdentity,
-    UpdateTwin,
+    self, AnnounceStream, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint,
+    DeleteIdentity, DeleteLane, Detach, FileCommand, PutIdentity, QueueCommand, RegenerateKeys,
+    Renew, ReportTwin, SaveLane, SaveLaneDeadLetters, SetCheckpoint, Subscribe, TrimEvents,
+    UpdateIdentity, UpdateTwin,
 };
 
 /// One entry's commands, and the moment at which the leader proposed them.
@@ -69,6 +69,8 @@ pub enum Command {
     SaveLaneDeadLetters(Box<SaveLaneDeadLetters>),
     /// Changes uploads, files or their notifications.
     FileCommand(Box<FileCommand>),
+    /// Stores the event that a device stream has begun or ended.
+    AnnounceStream(Box<AnnounceStream>),
 }
 
 impl Envelope {
@@ -132,7 +134,9 @@ impl Command {
             | Self::BuildIndex(_)
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
-            Self::SaveLaneDeadLetters(_) | Self::FileCommand(_) => Level::DOCUMENTS,
+            Self::SaveLaneDeadLetters(_) | Self::FileCommand(_) | Self::AnnounceStream(_) => {
+                Level::DOCUMENTS
+            }
         }
     }
 
@@ -187,6 +191,7 @@ from_operation! {
     SaveLaneDeadLetters in Box,
     DeleteLane,
     FileCommand in Box,
+    AnnounceStream in Box,
 }
 
 macro_rules! from_queue_operation {

@@ -77,15 +77,16 @@ pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
 pub use op::{
-    AppendEvents, Appended, Attach, Attached, BuildIndex, CommitFile, CreateIdentity,
-    DeleteCheckpoint, DeleteDeadLetters, DeleteFile, DeleteIdentity, DeleteLane, Deleted, Detach,
-    Detached, EdgeKeys, EnqueueMessage, Enqueued, ExpireUploads, FileCommand, FileOutcome,
-    FinishUpload, Hold, ImportedTwin, IndexStep, LockFeedback, LockFileNotification, LockMessages,
-    Locked, MarkFileCopied, NewIdentity, NotificationLimits, PurgeQueue, Purged, PutIdentity,
-    PutMode, QueueCommand, QueueOutcome, RegenerateKeys, RegistryLimits, Renew, Renewed,
-    ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SettleFeedback,
-    SettleFileNotification, SettleMessage, StartUpload, Subscribe, Subscribed, SweepQueues, Swept,
-    TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex, CommitFile,
+    CreateIdentity, DeleteCheckpoint, DeleteDeadLetters, DeleteFile, DeleteIdentity, DeleteLane,
+    Deleted, Detach, Detached, EdgeKeys, EnqueueMessage, Enqueued, ExpireUploads, FileCommand,
+    FileOutcome, FinishUpload, Hold, ImportedTwin, IndexStep, LockFeedback, LockFileNotification,
+    LockMessages, Locked, MarkFileCopied, NewIdentity, NotificationLimits, PurgeQueue, Purged,
+    PutIdentity, PutMode, QueueCommand, QueueOutcome, RegenerateKeys, RegistryLimits, Renew,
+    Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint,
+    SettleFeedback, SettleFileNotification, SettleMessage, StartUpload, Subscribe, Subscribed,
+    SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
+    WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;

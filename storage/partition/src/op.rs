@@ -3,6 +3,7 @@
 //! `apply` is the authority on every rule: checks made before proposing are a courtesy. It reads no
 //! clock and draws nothing; it either refuses and changes nothing, or does all of its work.
 
+mod announce_stream;
 mod append_events;
 mod attach;
 mod build_index;
@@ -26,6 +27,7 @@ mod trim_events;
 mod update_identity;
 mod update_twin;
 
+pub use announce_stream::AnnounceStream;
 pub use append_events::{AppendEvents, Appended};
 pub use attach::{Attach, Attached};
 pub use build_index::{BuildIndex, IndexStep};

@@ -50,6 +50,8 @@ pub enum Outcome {
     LaneSaved,
     /// Of `FileCommand`.
     File(FileOutcome),
+    /// Of `AnnounceStream`.
+    Announced,
     /// The command was refused and changed nothing.
     Rejected(Rejection),
     /// The entry had been applied before.

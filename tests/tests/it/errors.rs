@@ -87,8 +87,8 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::TooManyDevices => Told("it/limits/registry.rs"),
         ErrorCode::TooManyModulesOnDevice => Told("it/limits/identities.rs"),
         ErrorCode::GenericUnsupportedMediaType => Told("it/registry/transfer.rs"),
-        ErrorCode::ThrottlingException
-        | ErrorCode::GenericTooManyRequests
+        ErrorCode::ThrottlingException => Told("it/hubs/streams.rs"),
+        ErrorCode::GenericTooManyRequests
         | ErrorCode::ThrottleBacklogLimitExceeded
         | ErrorCode::ThrottlingBacklogTimeout
         | ErrorCode::DeviceThrottlingLimitExceeded

@@ -12,6 +12,7 @@ mod rights;
 mod settings;
 mod share;
 mod site;
+mod streams;
 
 use std::sync::LazyLock;
 

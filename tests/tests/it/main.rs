@@ -29,3 +29,4 @@ mod routes;
 mod sdk;
 mod security;
 mod setup;
+mod streams;

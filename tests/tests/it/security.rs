@@ -2,7 +2,7 @@
 //! that is taken away is gone.
 
 mod audit;
-mod authorities;
+pub(crate) mod authorities;
 mod beginnings;
 mod callers;
 mod hub_selection;

@@ -12,6 +12,7 @@ use roost_partition::{
 
 use super::identity::{edge_keys, new_identity};
 use super::{close_revoked, with_code};
+use crate::leader::device_stream::revalidate_streams;
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::proposal::Proposal;
 use crate::leader::revocation::end_modules_without_key;
@@ -107,6 +108,11 @@ async fn apply_entry(
     commands: Vec<Command>,
     items: Vec<(u32, bool)>,
 ) -> Result<Vec<(u32, ItemFailure)>, Refused> {
+    let deleted = commands.iter().filter_map(|command| match command {
+        Command::DeleteIdentity(delete) => Some(delete.identity.device.clone()),
+        _ => None,
+    });
+    let mut devices: Vec<_> = deleted.collect();
     let outcomes = leadership
         .propose_many(commands.into_iter().map(BulkCommand))
         .await?;
@@ -134,6 +140,8 @@ async fn apply_entry(
         }
     }
     close_revoked(leadership, ended).await;
+    devices.extend(changed.iter().map(|record| record.identity.device.clone()));
+    revalidate_streams(leadership, devices).await;
     end_modules_without_key(leadership, &changed).await?;
     Ok(failures)
 }

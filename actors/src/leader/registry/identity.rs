@@ -6,6 +6,7 @@ use roost_partition::{CreateIdentity, DeleteIdentity, EdgeKeys, NewIdentity, Upd
 use super::{close_revoked, identity_view, with_code};
 use crate::leader::Leadership;
 use crate::leader::device::{Device, ServeAtDevice};
+use crate::leader::device_stream::revalidate_streams;
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::revocation::end_modules_without_key;
 use crate::node::random::symmetric_keys;
@@ -51,7 +52,7 @@ impl ServeAtDevice for RemoveIdentity {
 }
 
 /// Registers an identity; keys are drawn here, before proposing, if none were given.
-async fn create_identity(
+pub(crate) async fn create_identity(
     leadership: Leadership,
     draft: IdentityDraft,
 ) -> Result<IdentityView, Refused> {
@@ -101,6 +102,7 @@ async fn update_identity(
         ErrorCode::IotHubUnauthorized
     };
     close_revoked(&leadership, with_code(updated.ended, code)).await;
+    revalidate_streams(&leadership, vec![updated.record.identity.device.clone()]).await;
     end_modules_without_key(&leadership, std::slice::from_ref(&updated.record)).await?;
     identity_view(leadership.reader(), updated.record)
 }
@@ -111,6 +113,7 @@ async fn delete_identity(
     identity: Identity,
     precondition: Precondition,
 ) -> Result<(), Refused> {
+    let device = identity.device.clone();
     let command = DeleteIdentity {
         identity,
         precondition,
@@ -121,6 +124,7 @@ async fn delete_identity(
         with_code(deleted.ended, ErrorCode::DeviceNotFound),
     )
     .await;
+    revalidate_streams(&leadership, vec![device]).await;
     Ok(())
 }
 

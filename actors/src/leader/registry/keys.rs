@@ -4,6 +4,7 @@ use roost_model::{Authentication, ErrorCode};
 use roost_partition::RegenerateKeys;
 
 use super::{close_revoked, with_code};
+use crate::leader::device_stream::revalidate_streams;
 use crate::leader::revocation::end_modules_without_key;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::random::symmetric_keys;
@@ -46,6 +47,8 @@ impl ServeAtLeader for ReplaceKeys {
             });
         }
         close_revoked(leadership, ended).await;
+        let devices = changed.iter().map(|record| record.identity.device.clone());
+        revalidate_streams(leadership, devices.collect()).await;
         end_modules_without_key(leadership, &changed).await?;
         Ok(answers)
     }

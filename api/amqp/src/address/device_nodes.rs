@@ -69,6 +69,15 @@ device_nodes! {
         only_modules_receive: false,
         channel: Some(Channel::Methods),
     }
+    /// Requests for device streams. An answer needs no body.
+    Streams {
+        path: &["streams"],
+        label: "streams",
+        max_body_bytes: Some(|_| 1024),
+        takes_requests: false,
+        only_modules_receive: false,
+        channel: Some(Channel::Streams),
+    }
     /// The twin. A request subscribes to desired properties, not the link.
     Twin {
         path: &["twin"],

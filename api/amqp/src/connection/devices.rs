@@ -73,7 +73,11 @@ impl Connection {
         let request = ConnectRequest {
             credential,
             identity: identity.clone(),
-            host: edge.hub().to_string(),
+            // The name that the client dialed, for the URLs of its streams.
+            host: match edge.is_hub(&self.host) {
+                true => self.host.clone(),
+                false => edge.hub().to_string(),
+            },
             protocol: self.protocol,
             peer: self.peer.to_string(),
             model_id,

@@ -3,6 +3,7 @@
 
 mod devicebound;
 mod method;
+mod stream;
 mod telemetry;
 mod twin;
 
@@ -28,6 +29,7 @@ impl Connection {
             // Admits no sending link.
             DeviceNode::DeviceBound => {}
             DeviceNode::Methods => self.on_method_answer(identity, message),
+            DeviceNode::Streams => self.on_stream_answer(identity, message),
             DeviceNode::Twin => self.on_twin_request(identity, message, held),
         }
     }
@@ -37,6 +39,7 @@ impl Connection {
         match delivery {
             Delivery::Message(received) => self.send_devicebound(identity, &received),
             Delivery::Method(request) => self.send_method_request(identity, request),
+            Delivery::Stream(offer) => self.send_stream_offer(identity, *offer),
             Delivery::Desired { version, patch } => self.send_desired(identity, version, patch),
         }
     }

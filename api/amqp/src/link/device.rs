@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use roost_edge::{Delivery, MethodReply, Session};
+use roost_edge::{Delivery, MethodReply, Session, StreamReply};
 use roost_model::{LockToken, Settlement};
 use tokio::sync::oneshot;
 
@@ -34,6 +34,8 @@ pub(crate) struct Device {
     pub(crate) settled: VecDeque<LockToken>,
     /// Methods in the client's hands, by correlation id.
     pub(crate) methods: HashMap<[u8; 16], MethodReply>,
+    /// Requests for streams in the client's hands, with their correlation ids.
+    pub(crate) streams: Vec<([u8; 16], StreamReply)>,
     pub(crate) next_token: u64,
     /// Deliveries for a link that is about to attach: the hub learns of the subscription first.
     pub(crate) early: Vec<Delivery>,
@@ -56,6 +58,9 @@ impl Device {
         if node == DeviceNode::Methods {
             self.methods.clear();
         }
+        if node == DeviceNode::Streams {
+            self.streams.clear();
+        }
     }
 
     /// Whether something is to wait for the link that it is for.
@@ -63,6 +68,7 @@ impl Device {
         let node = match delivery {
             Delivery::Method(_) => DeviceNode::Methods,
             Delivery::Message(_) => DeviceNode::DeviceBound,
+            Delivery::Stream(_) => DeviceNode::Streams,
             Delivery::Desired { .. } => return false,
         };
         self.receiver(node).is_none() && !self.waiting.is_empty()

@@ -27,6 +27,13 @@ pub struct Principal {
     expires_at: Timestamp,
 }
 
+impl Principal {
+    /// The policy's key that signed the request.
+    pub fn key(&self) -> KeyFingerprint {
+        self.key
+    }
+}
+
 impl Edge {
     /// Checks the token of a service-side request.
     ///

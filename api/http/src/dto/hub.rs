@@ -21,7 +21,7 @@ pub(crate) struct HubSchema {
     /// Further names and addresses that clients may write instead.
     aliases: Option<Vec<String>>,
     /// The notifications that the hub adds to the event stream: `twinChangeEvents`, `deviceLifecycleEvents`,
-    /// `deviceConnectionStateEvents`.
+    /// `deviceConnectionStateEvents`, `deviceStreamEvents`.
     events: Option<Vec<String>>,
     retention: Option<RetentionSchema>,
     #[schema(schema_with = section::<Limits>, required = false)]

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use actix_http::error::DispatchError;
 use actix_tls::accept::TlsError;
 use actix_web::rt::net::TcpStream;
+use futures::future::LocalBoxFuture;
 use roost_edge::{Arrival, ArrivalError, ProxyConfig};
 
 use crate::metrics;
@@ -38,12 +39,20 @@ struct Connection {
     is_spare: bool,
     requested: Cell<bool>,
     arrival: Cell<Option<Arrival>>,
+    /// Serves the connection after a handler has taken it from the framework.
+    successor: Cell<Option<LocalBoxFuture<'static, ()>>>,
 }
 
 /// Notes that a request has come on this connection: whatever becomes of it is told elsewhere.
 pub(crate) fn requested() {
     // Tests call services without a connection.
     let _ = CONNECTION.try_with(|connection| connection.requested.set(true));
+}
+
+/// Runs `successor` once the framework is done with this connection. It keeps the connection's slot and open file,
+/// and a stopping listener waits for it.
+pub(crate) fn continue_with(successor: LocalBoxFuture<'static, ()>) {
+    let _ = CONNECTION.try_with(|connection| connection.successor.set(Some(successor)));
 }
 
 /// [`Accepted::is_spare`] of this connection. It serves one request then, and none of a device.
@@ -87,6 +96,10 @@ pub(crate) async fn watch(
     };
     let (began, connection) = (Instant::now(), Rc::new(connection));
     let ended = CONNECTION.scope(Rc::clone(&connection), serving).await;
+    if let Some(successor) = connection.successor.take() {
+        successor.await;
+        return Ok(());
+    }
     let is_late = !connection.requested.get() && began.elapsed() + CLOCK_STEP >= patience;
     let arrival = connection.arrival.get();
     if let Some((kind, reason)) = refusal(&ended, is_late, arrival) {

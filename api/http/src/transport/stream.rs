@@ -1,12 +1,17 @@
 //! Connections as the framework gets them.
 
+use std::cell::RefCell;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
+use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix_tls::accept::rustls_0_23::TlsStream;
+use actix_web::HttpRequest;
 use actix_web::rt::net::TcpStream;
+use roost_model::CertificateChain;
+use roost_model::x509::InvalidChain;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
@@ -20,10 +25,17 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// That is normally an error, as it may be a truncation attack, and on an error the framework drops the input that it
 /// has not parsed yet. A cut shows all the same: requests say how long they are.
 pub(crate) struct TlsConnection {
-    pub(crate) stream: TlsStream<TcpStream>,
+    stream: Rc<SharedStream>,
     head: Head,
     patience: Patience,
 }
+
+/// Empty after a [`Takeover`].
+type SharedStream = RefCell<Option<TlsStream<TcpStream>>>;
+
+/// Lets a handler take a connection from the framework, whose own WebSockets copy and queue every message. The
+/// framework then reads the end of the connection, and writes into the void.
+pub(crate) struct Takeover(Weak<SharedStream>);
 
 /// When a client that takes nothing is given up: the framework waits for ever.
 #[derive(Default)]
@@ -31,12 +43,21 @@ struct Patience {
     end: Option<Pin<Box<Sleep>>>,
 }
 
+// === impl Takeover ===
+
+impl Takeover {
+    /// The request's connection; none if that has no TLS.
+    pub(crate) fn take(request: &HttpRequest) -> Option<TlsStream<TcpStream>> {
+        request.conn_data::<Takeover>()?.0.upgrade()?.take()
+    }
+}
+
 // === impl TlsConnection ===
 
 impl TlsConnection {
     pub(crate) fn new(stream: TlsStream<TcpStream>) -> Self {
         Self {
-            stream,
+            stream: Rc::new(RefCell::new(Some(stream))),
             head: Head::default(),
             patience: Patience::default(),
         }
@@ -46,15 +67,37 @@ impl TlsConnection {
     pub(crate) fn spelling(&self) -> Spelling {
         self.head.spelling()
     }
+
+    pub(crate) fn takeover(&self) -> Takeover {
+        Takeover(Rc::downgrade(&self.stream))
+    }
+
+    /// The certificates that the client showed, if any.
+    pub(crate) fn client_chain(&self) -> Option<Result<CertificateChain, InvalidChain>> {
+        let stream = self.stream.borrow();
+        let shown = stream.as_ref()?.get_ref().1.peer_certificates()?;
+        (!shown.is_empty()).then(|| CertificateChain::new(shown))
+    }
+
+    /// Polls the stream; succeeds at once after a takeover.
+    fn poll_stream(
+        &self,
+        poll: impl FnOnce(Pin<&mut TlsStream<TcpStream>>) -> Poll<io::Result<()>>,
+    ) -> Poll<io::Result<()>> {
+        let mut stream = self.stream.borrow_mut();
+        stream
+            .as_mut()
+            .map_or(Poll::Ready(Ok(())), |stream| poll(Pin::new(stream)))
+    }
 }
 
 impl AsyncRead for TlsConnection {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
+        let read = ready!(self.poll_stream(|stream| stream.poll_read(cx, buffer)));
         Poll::Ready(match read {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
             read => read,
@@ -69,7 +112,13 @@ impl AsyncWrite for TlsConnection {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        let written = Pin::new(&mut this.stream).poll_write(cx, this.head.spelt(bytes));
+        let mut stream = this.stream.borrow_mut();
+        let Some(stream) = stream.as_mut() else {
+            // The framework reads again only when it is woken.
+            cx.waker().wake_by_ref();
+            return Poll::Ready(Ok(bytes.len()));
+        };
+        let written = Pin::new(stream).poll_write(cx, this.head.spelt(bytes));
         if let Poll::Ready(Ok(count)) = written {
             this.head.written(count);
         }
@@ -77,12 +126,12 @@ impl AsyncWrite for TlsConnection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        let flushed = self.poll_stream(|stream| stream.poll_flush(cx));
         self.patience.bound(cx, flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let shut = Pin::new(&mut self.stream).poll_shutdown(cx);
+        let shut = self.poll_stream(|stream| stream.poll_shutdown(cx));
         self.patience.bound(cx, shut)
     }
 }

@@ -36,6 +36,7 @@ const OUTBOUND: &[OutboundTopic] = &[
 pub(super) struct FeatureState {
     messages: devicebound::OpenMessages,
     methods: method::OpenMethods,
+    streams: stream::OpenOffers,
 }
 
 /// The parsed topic of a PUBLISH from a device or module.
@@ -45,7 +46,7 @@ enum InboundTopic<'a> {
     Telemetry(&'a str),
     Twin(twin::TwinRequest),
     MethodAnswer(method::AnswerTopic<'a>),
-    StreamAnswer,
+    StreamAnswer(&'a str),
 }
 
 impl<'a> InboundTopic<'a> {
@@ -55,7 +56,7 @@ impl<'a> InboundTopic<'a> {
             .map(Self::Telemetry)
             .or_else(|| twin::parse_topic(topic).map(Self::Twin))
             .or_else(|| method::parse_topic(topic).map(Self::MethodAnswer))
-            .or_else(|| stream::is_answer(topic).then_some(Self::StreamAnswer))
+            .or_else(|| stream::parse_topic(topic).map(Self::StreamAnswer))
     }
 }
 
@@ -73,7 +74,7 @@ pub(crate) async fn publish(
         }
         Some(InboundTopic::Twin(request)) => twin::on_request(session, packet, request).await,
         Some(InboundTopic::MethodAnswer(topic)) => method::on_answer(session, &packet, topic).await,
-        Some(InboundTopic::StreamAnswer) => stream::on_answer(&packet).await,
+        Some(InboundTopic::StreamAnswer(topic)) => stream::on_answer(session, &packet, topic).await,
         None => {
             let topic = NotTelemetry::new(packet.publish_topic(), session.identity());
             Err(PacketError::ForeignTopic(topic))
@@ -89,6 +90,7 @@ pub(crate) async fn deliver(connection: &Rc<Connection>, delivery: Delivery) {
         Delivery::Method(request) => method::invoke(connection, request).await,
         Delivery::Message(message) => devicebound::deliver(connection, *message).await,
         Delivery::Desired { version, patch } => twin::notify(connection, version, &patch).await,
+        Delivery::Stream(offer) => stream::offer(connection, *offer).await,
     }
 }
 

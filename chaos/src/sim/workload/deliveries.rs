@@ -61,6 +61,7 @@ async fn handle_deliveries(client: &mut Client, device: &Device, session: &Sessi
                 };
                 client.begin(notice).end(Outcome::Done(Value::Nothing));
             }
+            Delivery::Stream(offer) => offer.reply.reject(),
             Delivery::Method(request) => {
                 let number = request.name.parse().unwrap_or(0);
                 let perform = Call::Perform {

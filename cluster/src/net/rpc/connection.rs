@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::acceptor::Acceptor;
 use super::call::{CallError, Refused};
 use super::frame::{Frame, FrameKind};
-use super::hello::{Hello, Lane};
+use super::hello::{Hello, LinkLane};
 use super::metrics::Traffic;
 use super::options::NetworkOptions;
 use super::outbox::{Hold, Outbox, PushError};
@@ -30,7 +30,7 @@ type Answer = Result<Bytes, Refused>;
 pub(crate) struct Connection {
     peer: NodeId,
     incarnation: Incarnation,
-    lane: Lane,
+    lane: LinkLane,
     outbox: Outbox,
     calls: Mutex<Table<oneshot::Sender<Answer>>>,
     streams: Mutex<Table<Arc<StreamState>>>,
@@ -107,7 +107,7 @@ impl Connection {
         self.incarnation
     }
 
-    pub(crate) fn lane(&self) -> Lane {
+    pub(crate) fn lane(&self) -> LinkLane {
         self.lane
     }
 

@@ -15,7 +15,7 @@ use super::acceptor::Acceptor;
 use super::board::Board;
 use super::connection::Connection;
 use super::handshake::{Greeted, HandshakeError, greet};
-use super::hello::{Hello, Lane, MIN_WINDOW};
+use super::hello::{Hello, LinkLane, MIN_WINDOW};
 use super::identity::ClusterIdentity;
 use super::link::Link;
 use super::options::NetworkOptions;
@@ -31,7 +31,7 @@ pub(crate) struct Core {
     pub(crate) board: Board,
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// The connections that peers dialed, one per peer and lane.
-    pub(crate) accepted: Mutex<BTreeMap<(NodeId, Lane), Arc<Connection>>>,
+    pub(crate) accepted: Mutex<BTreeMap<(NodeId, LinkLane), Arc<Connection>>>,
     /// When the certificates expire with which peers connected.
     pub(crate) certificates: Mutex<BTreeMap<NodeId, Timestamp>>,
     /// Nodes that are turned away.
@@ -47,6 +47,7 @@ pub(crate) struct Core {
 pub(crate) struct Peer {
     pub(crate) control: Arc<Link>,
     pub(crate) bulk: Arc<Link>,
+    pub(crate) tunnel: Arc<Link>,
 }
 
 // === impl Core ===
@@ -77,7 +78,7 @@ impl Core {
     }
 
     /// This node's hello.
-    pub(crate) fn hello(&self, lane: Lane) -> Hello {
+    pub(crate) fn hello(&self, lane: LinkLane) -> Hello {
         Hello {
             node: self.me,
             incarnation: self.options.incarnation,
@@ -93,7 +94,7 @@ impl Core {
         &self,
         to: NodeId,
         address: &str,
-        lane: Lane,
+        lane: LinkLane,
     ) -> Result<Greeted, HandshakeError> {
         let hello = self.hello(lane);
         let dialing = async {
@@ -119,14 +120,15 @@ impl Core {
             link
         };
         Peer {
-            control: link(Lane::Control),
-            bulk: link(Lane::Bulk),
+            control: link(LinkLane::Control),
+            bulk: link(LinkLane::Bulk),
+            tunnel: link(LinkLane::Tunnel),
         }
     }
 
     /// Closes the links to a peer; their callers are told before this returns.
     pub(crate) fn remove_peer(&self, peer: &Peer) {
-        for link in [&peer.control, &peer.bulk] {
+        for link in [&peer.control, &peer.bulk, &peer.tunnel] {
             link.close();
             self.board.down(link.to(), link.id());
         }
@@ -153,6 +155,7 @@ impl Core {
         if let Some(peer) = self.peers.read().get(&node) {
             peer.control.nudge(incarnation);
             peer.bulk.nudge(incarnation);
+            peer.tunnel.nudge(incarnation);
         }
     }
 }

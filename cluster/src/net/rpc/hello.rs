@@ -12,7 +12,7 @@ pub(crate) const PROTOCOL: u16 = 2;
 /// Smallest stream window that makes sense, in bytes.
 pub(crate) const MIN_WINDOW: u32 = 64 * 1024;
 
-/// Which of a peer's two connections carries something.
+/// Which of a peer's connections carries something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
     /// Calls and streams of small messages. Dialed as soon as the peer is known.
@@ -21,12 +21,21 @@ pub enum Lane {
     Bulk,
 }
 
+/// The lane of a connection: a [`Lane`], or that of tunnels. Released programs may match all of [`Lane`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum LinkLane {
+    Control,
+    Bulk,
+    /// Device streams. Dialed when first used; nodes below level 6 refuse it.
+    Tunnel,
+}
+
 /// The payload of a hello frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Hello {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
-    pub(crate) lane: Lane,
+    pub(crate) lane: LinkLane,
     /// Credit that the peer has on every new stream, in bytes.
     pub(crate) window: u32,
     /// The cluster's name.
@@ -48,14 +57,24 @@ pub(crate) enum HelloError {
     Cluster { theirs: String, ours: String },
 }
 
-// === impl Lane ===
+// === impl LinkLane ===
 
-impl Lane {
+impl LinkLane {
     /// The name in log lines.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Lane::Control => "control",
-            Lane::Bulk => "bulk",
+            LinkLane::Control => "control",
+            LinkLane::Bulk => "bulk",
+            LinkLane::Tunnel => "tunnel",
+        }
+    }
+}
+
+impl From<Lane> for LinkLane {
+    fn from(lane: Lane) -> LinkLane {
+        match lane {
+            Lane::Control => LinkLane::Control,
+            Lane::Bulk => LinkLane::Bulk,
         }
     }
 }
@@ -71,8 +90,9 @@ impl Hello {
         out.put_u64_le(self.node.0);
         out.put_u64_le(self.incarnation.0);
         out.put_u8(match self.lane {
-            Lane::Control => 0,
-            Lane::Bulk => 1,
+            LinkLane::Control => 0,
+            LinkLane::Bulk => 1,
+            LinkLane::Tunnel => 2,
         });
         out.put_u32_le(self.window);
         out.put_slice(self.cluster.as_bytes());
@@ -93,8 +113,9 @@ impl Hello {
         let node = NodeId(bytes.try_get_u64_le()?);
         let incarnation = Incarnation(bytes.try_get_u64_le()?);
         let lane = match bytes.try_get_u8()? {
-            0 => Lane::Control,
-            1 => Lane::Bulk,
+            0 => LinkLane::Control,
+            1 => LinkLane::Bulk,
+            2 => LinkLane::Tunnel,
             _ => return Err(HelloError::Malformed),
         };
         let window = bytes.try_get_u32_le()?;
@@ -139,7 +160,7 @@ mod tests {
         Hello {
             node: NodeId(7),
             incarnation: Incarnation(3),
-            lane: Lane::Bulk,
+            lane: LinkLane::Bulk,
             window: MIN_WINDOW,
             cluster: "barn".into(),
             identity: None,

@@ -21,7 +21,7 @@ use super::call::CallError;
 use super::connection::Connection;
 use super::core::Core;
 use super::handshake::{Greeted, HandshakeError};
-use super::hello::Lane;
+use super::hello::LinkLane;
 use super::metrics;
 use super::reader::{self, Ended};
 
@@ -35,7 +35,7 @@ pub(crate) struct Link {
     to: NodeId,
     /// Tried in turn, the first one first.
     addresses: Vec<String>,
-    lane: Lane,
+    lane: LinkLane,
     state: watch::Sender<State>,
     wanted: Notify,
     nudged: Notify,
@@ -61,12 +61,12 @@ impl Link {
         id: u64,
         to: NodeId,
         addresses: Vec<String>,
-        lane: Lane,
+        lane: LinkLane,
         stop: CancellationToken,
     ) -> Link {
         let first = match lane {
-            Lane::Control => State::Dialing,
-            Lane::Bulk => State::Idle,
+            LinkLane::Control => State::Dialing,
+            LinkLane::Bulk | LinkLane::Tunnel => State::Idle,
         };
         let state = watch::Sender::new(first);
         let (wanted, nudged) = (Notify::new(), Notify::new());
@@ -150,7 +150,7 @@ impl Link {
         let mut addresses = self.addresses.iter().map(String::as_str).cycle();
         let mut address = addresses.next().unwrap_or_default();
         loop {
-            if self.lane == Lane::Bulk && !self.wait_until_wanted().await {
+            if self.lane != LinkLane::Control && !self.wait_until_wanted().await {
                 return;
             }
             match core.greet(self.to, address, self.lane).await {
@@ -212,7 +212,7 @@ impl Link {
         if !self.set(State::Up(connection.clone())) {
             return None;
         }
-        let control = self.lane == Lane::Control;
+        let control = self.lane == LinkLane::Control;
         if control {
             let release = hello.identity.as_ref();
             let newest_level = release.map_or(Level::FIRST, |release| release.newest_level);

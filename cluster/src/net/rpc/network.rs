@@ -17,7 +17,7 @@ use super::board::LinkEvent;
 use super::call::CallError;
 use super::core::Core;
 use super::frame::MAX_PAYLOAD;
-use super::hello::Lane;
+use super::hello::{Lane, LinkLane};
 use super::identity::ClusterIdentity;
 use super::link::Link;
 use super::options::NetworkOptions;
@@ -120,7 +120,7 @@ impl Network {
     /// Why not, for people.
     pub async fn meet(&self, node: NodeId, address: &str) -> Result<ClusterIdentity, String> {
         let core = &self.inner.core;
-        let greeted = core.greet(node, address, Lane::Control).await;
+        let greeted = core.greet(node, address, LinkLane::Control).await;
         let greeted = greeted.map_err(|error| error.to_string())?;
         Ok(greeted.hello.identity.unwrap_or_default())
     }
@@ -151,7 +151,7 @@ impl Network {
     ) -> Result<Bytes, CallError> {
         let called = async {
             check(&payload)?;
-            let connection = self.link(to, Lane::Control)?.connection().await?;
+            let connection = self.link(to, LinkLane::Control)?.connection().await?;
             connection.call(kind, payload).await
         };
         let answer = timeout(deadline, called)
@@ -178,7 +178,22 @@ impl Network {
         header: Bytes,
     ) -> Result<Stream, CallError> {
         check(&header)?;
-        let connection = self.link(to, lane)?.connection().await?;
+        let connection = self.link(to, lane.into())?.connection().await?;
+        connection.open(kind, header).await
+    }
+
+    /// As [`Network::open`], on the lane of tunnels. A peer whose release has none is unreachable.
+    pub(crate) async fn open_tunnel(
+        &self,
+        to: NodeId,
+        kind: u8,
+        header: Bytes,
+    ) -> Result<Stream, CallError> {
+        check(&header)?;
+        if self.newest_level(to) < Some(Level::DOCUMENTS) {
+            return Err(CallError::Unreachable);
+        }
+        let connection = self.link(to, LinkLane::Tunnel)?.connection().await?;
         connection.open(kind, header).await
     }
 
@@ -213,12 +228,13 @@ impl Network {
         core.tasks.wait().await;
     }
 
-    fn link(&self, to: NodeId, lane: Lane) -> Result<Arc<Link>, CallError> {
+    fn link(&self, to: NodeId, lane: LinkLane) -> Result<Arc<Link>, CallError> {
         let peers = self.inner.core.peers.read();
         let peer = peers.get(&to).ok_or(CallError::Unreachable)?;
         Ok(match lane {
-            Lane::Control => peer.control.clone(),
-            Lane::Bulk => peer.bulk.clone(),
+            LinkLane::Control => peer.control.clone(),
+            LinkLane::Bulk => peer.bulk.clone(),
+            LinkLane::Tunnel => peer.tunnel.clone(),
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Requests to a hub, each with a fresh token.
 
 mod query;
+mod stream;
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -82,20 +83,9 @@ impl ServiceClient {
     /// # Errors
     /// The connection string is a device's; the CA's file is unusable.
     pub(crate) fn new(target: &Target) -> Result<Self, ServiceError> {
-        let mut builder = reqwest::Client::builder()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .user_agent(concat!("roost/", env!("CARGO_PKG_VERSION")));
-        if let Some(ca) = target.ca() {
-            let mut tls = trust::trusting(ca)?;
-            tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-            builder = builder.tls_backend_preconfigured(tls);
-        }
-        if target.hosts.iter().all(|host| is_loopback(host)) {
-            builder = builder.no_proxy();
-        }
-        let unusable = |error: reqwest::Error| ServiceError::Client(failure::root_cause(&error));
+        let tls = target.ca().map(trust::trusting).transpose()?;
         Ok(Self {
-            http: builder.build().map_err(unusable)?,
+            http: http_client(tls, &target.hosts)?,
             hosts: Arc::new(Hosts {
                 all: target.hosts.clone(),
                 used: AtomicUsize::new(0),
@@ -327,6 +317,30 @@ impl ServiceClient {
             }
         }
     }
+}
+
+/// An HTTPS client for these hosts, with the environment's proxy. Without `tls` it trusts the system's CAs.
+///
+/// # Errors
+/// The system's TLS or proxy settings are unusable.
+pub(crate) fn http_client(
+    tls: Option<rustls::ClientConfig>,
+    hosts: &[String],
+) -> Result<reqwest::Client, ServiceError> {
+    // WebSockets need HTTP/1.1.
+    let mut builder = reqwest::Client::builder()
+        .http1_only()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .user_agent(concat!("roost/", env!("CARGO_PKG_VERSION")));
+    if let Some(mut tls) = tls {
+        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+        builder = builder.tls_backend_preconfigured(tls);
+    }
+    if hosts.iter().all(|host| is_loopback(host)) {
+        builder = builder.no_proxy();
+    }
+    let unusable = |error: reqwest::Error| ServiceError::Client(failure::root_cause(&error));
+    builder.build().map_err(unusable)
 }
 
 /// As [`Target`] has it.

@@ -130,11 +130,11 @@ impl Refusal {
         self.code.as_deref() == Some(code.name())
     }
 
-    /// With the path that was asked for. A node that lacks one of the paths of administration is older than the command.
+    /// With the path that was asked for. A node that lacks one of the paths of administration or streams is older than the command.
     pub(super) fn with_path(mut self, path: &str) -> Self {
         if self.status == StatusCode::NOT_FOUND
             && self.text == NO_SUCH_PATH
-            && path.starts_with("/admin/")
+            && (path.starts_with("/admin/") || path.contains("/streams/"))
         {
             let release = match path {
                 "/admin/cluster/upgrade" => "release 0.1",
@@ -250,6 +250,11 @@ impl ServiceError {
             }
             _ => false,
         }
+    }
+
+    /// Whether the hub has refused with this code.
+    pub(crate) fn is(&self, code: ErrorCode) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.is(code))
     }
 
     /// Whether the key is valid but lacks the rights, which waiting does not change.

@@ -20,6 +20,7 @@ pub(super) fn describe() {
     roost_cluster::rpc::describe_metrics();
     roost_actors::describe();
     roost_edge::describe();
+    roost_streams::describe();
     roost_mqtt::metrics::describe();
     roost_amqp::describe();
     roost_http::metrics::describe();

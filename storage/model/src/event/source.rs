@@ -18,6 +18,8 @@ coded_enum! {
     DigitalTwinChange = 4, "digitalTwinChangeEvents";
     /// A job on a device made progress.
     DeviceJobLifecycle = 5, "deviceJobLifecycleEvents";
+    /// A device stream began or ended. Roost's own.
+    DeviceStream = 6, "deviceStreamEvents";
 }
 
 #[cfg(test)]
@@ -29,7 +31,7 @@ mod tests {
         for &source in MessageSource::ALL {
             assert_eq!(MessageSource::from_code(source.code()), Some(source));
         }
-        assert_eq!(MessageSource::from_code(6), None);
+        assert_eq!(MessageSource::from_code(7), None);
         assert_eq!(MessageSource::from_code(u8::MAX), None);
     }
 

@@ -1,5 +1,6 @@
 //! Events that the hub stores about its devices, in the same write as the changes that they report.
 
+use roost_model::device_stream::StreamSummary;
 use roost_model::twin::{ChangeNotice, TwinDocument};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, IdentityRecord,
@@ -106,6 +107,25 @@ impl Context<'_> {
             sequence_number: format!("{number:064x}"),
         };
         self.announce(announcement, &body)
+    }
+
+    /// A device stream has begun or ended.
+    pub(crate) fn announce_stream(
+        &mut self,
+        generation: Generation,
+        stream: &StreamSummary,
+    ) -> Result<(), PartitionError> {
+        let announcement = Announcement {
+            identity: &stream.target,
+            generation,
+            source: MessageSource::DeviceStream,
+            operation: match stream.end {
+                None => "streamOpened",
+                Some(_) => "streamClosed",
+            },
+            schema: "deviceStreamNotification",
+        };
+        self.announce(announcement, stream)
     }
 
     /// Stores the hub's pending events as one batch. Called at the end of an entry, and

@@ -39,7 +39,7 @@ async fn delete(name: &str) {
 }
 
 /// Lets a test have a verified authority for a while.
-pub(super) async fn with_authority(name: &str, test: impl AsyncFnOnce(&TestAuthority)) {
+pub(crate) async fn with_authority(name: &str, test: impl AsyncFnOnce(&TestAuthority)) {
     let _room = AUTHORITIES.lock().await;
     let authority = TestAuthority::new(name);
     register(name, &authority).await;

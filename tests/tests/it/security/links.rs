@@ -25,6 +25,8 @@ devicebound        | /devices/{id}/messages/devicebound               |         
 devicebound        | /devices/{id}/modules/{mid}/messages/devicebound |           | O P m
 methods            | /devices/{id}/methods/devicebound                | O P d e   | O P d e
 methods            | /devices/{id}/modules/{mid}/methods/devicebound  | O P m     | O P m
+streams            | /devices/{id}/streams                            | O P d e   | O P d e
+streams            | /devices/{id}/modules/{mid}/streams              | O P m     | O P m
 twin               | /devices/{id}/twin                               | O P d e   | O P d e
 twin               | /devices/{id}/modules/{mid}/twin                 | O P m     | O P m
 commands           | /messages/devicebound                            | O S       |

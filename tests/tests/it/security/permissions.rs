@@ -36,6 +36,10 @@ PATCH  /twins/{id}/modules/{mid}                                       O S
 PUT    /twins/{id}/modules/{mid}                                       O S
 POST   /twins/{id}/methods                                             O S
 POST   /twins/{id}/modules/{mid}/methods                               O S
+POST   /twins/{id}/streams/{name}                                      O S
+POST   /twins/{id}/modules/{mid}/streams/{name}                        O S
+GET    /admin/streams                                                  O S
+DELETE /admin/streams/{stream}                                         O S
 POST   /devices/query                                                  O S
 POST   /devices/{id}/messages/devicebound                              O S
 DELETE /devices/{id}/commands                                          O S
@@ -130,6 +134,7 @@ POST   /admin/certificates/{name}/verify                               O
 PUT    /admin/certificates/{name}/crl                                  O
 GET    /$iothub/websocket                                              *
 GET    /$servicebus/websocket                                          *
+GET    /bridges/{hub}/{node}/{stream}/{side}                           *
 ";
 
 /// These routes need nothing but the right, and cannot be taken back.

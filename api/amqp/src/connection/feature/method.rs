@@ -62,15 +62,20 @@ impl Connection {
     }
 }
 
-fn read_answer(payload: &Bytes) -> Option<([u8; 16], i32, Bytes)> {
-    let message = Message::decode(payload).ok()?;
-    let id = match message.properties?.correlation_id? {
+/// The correlation id of an answer, whose request had a UUID.
+pub(super) fn correlation_uuid(id: MessageId) -> Option<[u8; 16]> {
+    Some(match id {
         MessageId::Uuid(id) => id,
         // Node's SDK sends back what it got as text or bytes.
         MessageId::String(text) => *Uuid::parse_str(&text).ok()?.as_bytes(),
         MessageId::Binary(bytes) => bytes[..].try_into().ok()?,
         MessageId::Ulong(_) => return None,
-    };
+    })
+}
+
+fn read_answer(payload: &Bytes) -> Option<([u8; 16], i32, Bytes)> {
+    let message = Message::decode(payload).ok()?;
+    let id = correlation_uuid(message.properties?.correlation_id?)?;
     let status = message.application_properties?;
     let status = status.get("IoThub-status")?.as_integer()?;
     let body = match message.body {

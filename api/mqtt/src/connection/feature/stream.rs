@@ -1,32 +1,126 @@
-//! Device streams. A client may subscribe to them; the hub opens none.
+//! Device streams: a request with the URL and token of the device's WebSocket, and the device's answer.
 
+use std::cell::RefCell;
+use std::fmt::Write as _;
+
+use ntex::util::{ByteString, Bytes};
 use ntex_mqtt::v3;
+use percent_encoding::utf8_percent_encode;
+use roost_edge::{StreamOffer, StreamReply};
 use roost_model::Channel;
+use roost_model::device_stream::{MULTIPLEX_PARAMETER, StreamId};
 
+use crate::azure::RESERVED;
+use crate::connection::Connection;
 use crate::error::PacketError;
 use crate::filter::Level::{Any, Exact};
 use crate::filter::{OutboundTopic, Root};
+use crate::topic::request_id;
 
-/// `$iothub/streams/POST/{name}/?$rid={rid}`
+/// `$iothub/streams/POST/{name}/?$rid={rid}&$url={url}&$auth={token}`
 pub(super) const REQUESTS: OutboundTopic = OutboundTopic {
     channel: Channel::Streams,
     root: Root::Service,
     levels: &[Exact("streams"), Exact("POST"), Any, Any],
 };
 
-/// `$iothub/streams/res/{status}/?$rid={rid}`
+/// `$iothub/streams/res/{status}/?$rid={rid}`. SDKs subscribe to it, and nothing is sent there.
 pub(super) const RESPONSES: OutboundTopic = OutboundTopic {
     channel: Channel::Streams,
     root: Root::Service,
     levels: &[Exact("streams"), Exact("res"), Any, Any],
 };
 
-pub(super) fn is_answer(topic: &str) -> bool {
-    topic.starts_with("$iothub/streams/res/")
+/// The requests that await the client's answer. A request's id is that of its stream.
+#[derive(Default)]
+pub(super) struct OpenOffers(RefCell<Vec<(StreamId, StreamReply)>>);
+
+/// A readable answer.
+#[derive(Debug, PartialEq, Eq)]
+struct Answer {
+    id: StreamId,
+    is_accepted: bool,
+    multiplex: Option<u8>,
 }
 
-/// Discards the answer: no stream is ever asked for, so nobody waits for it.
-pub(super) async fn on_answer(packet: &v3::Publish) -> Result<(), PacketError> {
+pub(super) async fn offer(connection: &Connection, offer: StreamOffer) {
+    let (id, url) = (offer.path.stream, offer.path.url(connection.session.host()));
+    let [name, url] = [&offer.name, &url].map(|text| utf8_percent_encode(text, RESERVED));
+    let token = offer.token;
+    let mut topic = format!("$iothub/streams/POST/{name}/?$rid={id}&$url={url}&$auth={token}");
+    if let Some(version) = offer.multiplex {
+        // The SDKs for C and C# skip parameters that they do not know.
+        let _ = write!(topic, "&{MULTIPLEX_PARAMETER}={version}");
+    }
+    connection.features.streams.add(id, offer.reply);
+    let packet = connection.sink.publish(ByteString::from(topic));
+    // fails only if the connection is gone, and then the replies go with it
+    let _ = packet.send_at_most_once(Bytes::new()).await;
+}
+
+/// The rest of an answer's topic: `{status}/?$rid={rid}`.
+pub(super) fn parse_topic(topic: &str) -> Option<&str> {
+    topic.strip_prefix("$iothub/streams/res/")
+}
+
+/// Hands a client's answer to the service. One that nobody waits for is discarded.
+pub(super) async fn on_answer(
+    connection: &Connection,
+    packet: &v3::Publish,
+    topic: &str,
+) -> Result<(), PacketError> {
+    if let Some(answer) = parse_answer(topic)
+        && let Some(reply) = connection.features.streams.take(answer.id)
+    {
+        match answer.is_accepted {
+            true => reply.accept(answer.multiplex),
+            false => reply.reject(),
+        }
+    }
     packet.read_all().await?;
     Ok(())
+}
+
+fn parse_answer(topic: &str) -> Option<Answer> {
+    let (status, query) = topic.split_once('/')?;
+    let mut pairs = query
+        .split(['?', '&'])
+        .filter_map(|pair| pair.split_once('='));
+    let multiplex = pairs.find(|(name, _)| *name == MULTIPLEX_PARAMETER);
+    Some(Answer {
+        id: request_id(query)?.parse().ok()?,
+        is_accepted: matches!(status.parse(), Ok(200..300_u16)),
+        multiplex: multiplex.and_then(|(_, version)| version.parse().ok()),
+    })
+}
+
+impl OpenOffers {
+    fn add(&self, id: StreamId, reply: StreamReply) {
+        let mut open = self.0.borrow_mut();
+        open.retain(|(_, reply)| !reply.is_over());
+        open.push((id, reply));
+    }
+
+    fn take(&self, id: StreamId) -> Option<StreamReply> {
+        let mut open = self.0.borrow_mut();
+        let at = open.iter().position(|(known, _)| *known == id)?;
+        let (_, reply) = open.swap_remove(at);
+        open.shrink_to_fit();
+        Some(reply)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_has_a_status_an_id_and_perhaps_a_version() {
+        let read = |topic| parse_answer(topic).map(|it| (it.id.0, it.is_accepted, it.multiplex));
+        assert_eq!(read("200/?$rid=0000000000000007"), Some((7, true, None)));
+        assert_eq!(read("400/?$rid=0000000000000007"), Some((7, false, None)));
+        let multiplexed = "200/?$rid=0000000000000007&roost-tunnel=1";
+        assert_eq!(read(multiplexed), Some((7, true, Some(1))));
+        assert_eq!(read("200/?$rid=x"), None);
+    }
 }

@@ -7,13 +7,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::*;
 use crate::net::rpc::frame::{Frame, FrameKind};
 use crate::net::rpc::handshake::{Greeted, HandshakeError, greet};
-use crate::net::rpc::hello::{Hello, Lane, MIN_WINDOW};
+use crate::net::rpc::hello::{Hello, LinkLane, MIN_WINDOW};
 use crate::net::transport::memory::MemoryTransport;
 
 const X: NodeId = NodeId(13);
 
 fn hello() -> Hello {
-    let lane = Lane::Control;
+    let lane = LinkLane::Control;
     let cluster = options().cluster;
     Hello {
         node: X,

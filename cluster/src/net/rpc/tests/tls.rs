@@ -93,7 +93,7 @@ fn loopback() -> SocketAddr {
 }
 
 fn hello(node: NodeId) -> Hello {
-    let lane = Lane::Control;
+    let lane = crate::net::rpc::hello::LinkLane::Control;
     let cluster = options().cluster;
     Hello {
         node,

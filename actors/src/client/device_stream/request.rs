@@ -1,0 +1,246 @@
+//! A service's request for a stream: the hub's limits, the device's answer, and the tokens.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::device_stream::{BridgePath, Side, StreamId, StreamSummary};
+use roost_model::document::TunnelSettings;
+use roost_model::limits::STREAM_HANDSHAKE_SECONDS;
+use roost_model::{ErrorCode, Identity, KeyFingerprint};
+use tokio::time::Instant;
+
+use crate::ask;
+use crate::client::HubClient;
+use crate::node::{Context, random};
+use crate::wire::device_stream::{
+    CountStreams, FindStreamSession, OfferResult, OfferStream, StreamCounts, StreamRecord,
+    StreamSession, StreamToken,
+};
+use crate::wire::error::HubError;
+
+const TOKEN_LIFETIME: Duration = Duration::from_secs(STREAM_HANDSHAKE_SECONDS);
+/// The longest wait for a session within one request to the leader.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(4);
+/// The backoff when the edge does not know the session that the leader named.
+const STALE_SESSION_BACKOFF: Duration = Duration::from_millis(50);
+/// The SDK for Node gives up at exactly the sum of both timeouts, so the answer comes this much earlier.
+const ANSWER_MARGIN: Duration = Duration::from_millis(250);
+
+/// A stream as a service asks for it.
+#[derive(Debug, Clone)]
+pub struct StreamCall {
+    pub target: Identity,
+    pub name: String,
+    /// The policy that signed the request. The stream ends when it loses this key or `ServiceConnect`.
+    pub policy: String,
+    pub policy_key: KeyFingerprint,
+    /// How long to wait for a device that is not online.
+    pub connect_timeout: Duration,
+    /// How long the device may take to answer; the handshake's limit applies too.
+    pub response_timeout: Duration,
+    /// The version of multiplexing that the service offers.
+    pub multiplex: Option<u8>,
+}
+
+/// What a service needs to open its end of an accepted stream.
+pub struct StreamTicket {
+    pub path: BridgePath,
+    pub token: String,
+    /// The version of multiplexing that the device chose.
+    pub multiplex: Option<u8>,
+}
+
+/// A request's entry in the rendezvous, which is removed on drop.
+struct Reservation {
+    context: Arc<Context>,
+    id: StreamId,
+}
+
+impl HubClient {
+    /// Offers a stream to a device or module, and waits for its answer; `None` if it rejects the stream.
+    ///
+    /// # Errors
+    /// 404001 or 404010 for an unknown identity, 403012 for a disabled one, 404103 when it is not online within the
+    /// connect timeout, 504101 when it does not answer, 429001 past a limit of the hub, 409000 before the cluster's
+    /// upgrade is finished.
+    pub async fn request_stream(&self, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
+        let (context, begun) = (&self.context, Instant::now());
+        self.home(&call.target)?;
+        if !self.has_streams() {
+            let reason = "device streams cannot be used before the cluster's upgrade is finished";
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
+        let (me, now) = (context.cluster.me(), context.cluster.clock().now());
+        let device = call.target.device.clone();
+        let reservation = Reservation {
+            context: Arc::clone(context),
+            id: context.streams.rendezvous.reserve(device, me, now),
+        };
+        let id = reservation.id;
+        let checked = self.check_stream_limits(&call.target, id).await;
+        checked.inspect_err(|_| context.streams.rendezvous.discount(id))?;
+        let token = StreamToken(random::token()?);
+        let multiplex = match self.offer_when_online(&call, id, &token, begun).await? {
+            OfferResult::Accepted { multiplex } => multiplex.min(call.multiplex),
+            OfferResult::Rejected => return Ok(None),
+            failure => return Err(offer_error(&call.target, failure)),
+        };
+        context.spawn(async move {
+            tokio::time::sleep(TOKEN_LIFETIME).await;
+            drop(reservation);
+        });
+        Ok(Some(StreamTicket {
+            path: self.bridge_path(id, Side::Service),
+            token: token.0,
+            multiplex,
+        }))
+    }
+
+    async fn check_stream_limits(&self, target: &Identity, id: StreamId) -> Result<(), HubError> {
+        let limits: TunnelSettings = self.section()?;
+        let request = CountStreams {
+            device: target.device.clone(),
+            before: id,
+        };
+        let counts = self.ask_stream_hosts(request).await;
+        let sum = |count: fn(&StreamCounts) -> u32| counts.iter().map(count).sum::<u32>();
+        let (what, setting, limit) = if sum(|node| node.open) >= limits.max_open {
+            ("open streams in the hub", "max_open", limits.max_open)
+        } else if sum(|node| node.of_device) >= limits.max_per_device {
+            let limit = limits.max_per_device;
+            ("open streams to the device", "max_per_device", limit)
+        } else if sum(|node| node.last_second) >= limits.max_new_per_second {
+            let limit = limits.max_new_per_second;
+            ("requests for streams", "max_new_per_second", limit)
+        } else {
+            return Ok(());
+        };
+        let reason = format!("too many {what}: tunnels.{setting} is {limit}");
+        Err(HubError::new(ErrorCode::ThrottlingException, reason))
+    }
+
+    async fn offer_when_online(
+        &self,
+        call: &StreamCall,
+        id: StreamId,
+        service_token: &StreamToken,
+        begun: Instant,
+    ) -> Result<OfferResult, HubError> {
+        let online_by = begun + call.connect_timeout;
+        let answer_by = online_by + call.response_timeout.saturating_sub(ANSWER_MARGIN);
+        let home = self.home(&call.target)?;
+        loop {
+            let wait = online_by.saturating_duration_since(Instant::now());
+            let request = FindStreamSession {
+                identity: call.target.clone(),
+                wait_ms: wait.min(LONG_POLL_TIMEOUT).as_millis() as u32,
+            };
+            if let Some(session) = self.ask(home, request).await? {
+                let left = answer_by.saturating_duration_since(Instant::now());
+                let timeout = left.min(call.response_timeout).min(TOKEN_LIFETIME);
+                match self
+                    .offer(call, id, service_token, session, timeout)
+                    .await?
+                {
+                    OfferResult::NoSession => tokio::time::sleep(STALE_SESSION_BACKOFF).await,
+                    result => return Ok(result),
+                }
+            }
+            if Instant::now() >= online_by {
+                return Ok(OfferResult::NoSession);
+            }
+        }
+    }
+
+    /// Issues the tokens before the device hears of the stream: the C SDK opens its WebSocket before it accepts.
+    async fn offer(
+        &self,
+        call: &StreamCall,
+        id: StreamId,
+        service_token: &StreamToken,
+        session: StreamSession,
+        timeout: Duration,
+    ) -> Result<OfferResult, HubError> {
+        let token = StreamToken(random::token()?);
+        let record = StreamRecord {
+            summary: StreamSummary {
+                id,
+                target: call.target.clone(),
+                name: call.name.clone(),
+                policy: call.policy.clone(),
+                service_peer: None,
+                device_peer: None,
+                requested_at: self.context.cluster.clock().now(),
+                bytes_to_device: 0,
+                bytes_from_device: 0,
+                end: None,
+            },
+            policy_key: call.policy_key,
+            credential: session.credential,
+        };
+        let tokens = [service_token.clone(), token.clone()];
+        self.context.streams.rendezvous.issue(record, tokens);
+        let offer = OfferStream {
+            identity: call.target.clone(),
+            epoch: session.epoch,
+            name: call.name.clone(),
+            path: self.bridge_path(id, Side::Device),
+            token,
+            multiplex: call.multiplex,
+            response_ms: timeout.as_millis() as u32,
+        };
+        if !self.context.reaches(session.node) {
+            return Ok(OfferResult::NoSession);
+        }
+        let deadline = timeout + ANSWER_MARGIN / 2;
+        let answer = ask::node(&self.context, session.node, offer, deadline).await;
+        Ok(answer.unwrap_or(OfferResult::ConnectionLost))
+    }
+
+    fn bridge_path(&self, stream: StreamId, side: Side) -> BridgePath {
+        BridgePath {
+            hub: self.context.hub.id(),
+            node: self.context.cluster.me(),
+            stream,
+            side,
+        }
+    }
+}
+
+fn offer_error(target: &Identity, failure: OfferResult) -> HubError {
+    let (code, reason) = match failure {
+        OfferResult::NoSession => (
+            ErrorCode::DeviceNotOnline,
+            format!("{target} is not online: it has no subscription to device streams"),
+        ),
+        OfferResult::ConnectionLost => (
+            ErrorCode::GatewayTimeout,
+            format!("the connection of {target} ended before it answered"),
+        ),
+        OfferResult::InboxFull => (
+            ErrorCode::GatewayTimeout,
+            format!("{target} does not read from its connection"),
+        ),
+        _ => (
+            ErrorCode::GatewayTimeout,
+            format!("{target} did not answer in time"),
+        ),
+    };
+    HubError::new(code, reason)
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.context.streams.rendezvous.remove(self.id);
+    }
+}
+
+/// Leaves out the token.
+impl fmt::Debug for StreamTicket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StreamTicket")
+            .field("path", &self.path)
+            .finish_non_exhaustive()
+    }
+}

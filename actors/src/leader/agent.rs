@@ -1,0 +1,45 @@
+//! The module of `roost agent`: the hub creates it at its first connection, and takes its device's certificate for it.
+
+use roost_model::device_stream::is_agent;
+use roost_model::{AuthScope, Identity, IdentityRecord, Status};
+
+use super::Leadership;
+use super::admission::{agents_device, verify_credential};
+use super::registry::create_identity;
+use crate::wire::credential::Credential;
+use crate::wire::error::Refused;
+use crate::wire::registry::IdentityDraft;
+
+/// Creates the agent's module if it is missing and the credential is its device's own, which may manage its modules
+/// over HTTPS too. Any other credential is left to the usual refusal.
+pub(super) async fn register_agent(
+    leadership: &Leadership,
+    identity: &Identity,
+    credential: &Credential,
+) -> Result<(), Refused> {
+    if !is_agent(identity) || leadership.identity(identity)?.is_some() {
+        return Ok(());
+    }
+    let device = agents_device(leadership, identity)?;
+    let Some(device) = device.filter(|device| device.status == Status::Enabled) else {
+        return Ok(());
+    };
+    // A token names the module, and a certificate the device.
+    let subject = match credential {
+        Credential::Sas(_) => IdentityRecord {
+            identity: identity.clone(),
+            ..device
+        },
+        _ => device,
+    };
+    let proof = verify_credential(leadership, &subject, credential).await;
+    if !proof.is_ok_and(|proof| proof.method.scope != AuthScope::Hub) {
+        return Ok(());
+    }
+    let draft = IdentityDraft::new(identity.clone());
+    match create_identity(leadership.clone(), draft).await {
+        // Another connection may have come first.
+        Err(refused) if leadership.identity(identity)?.is_none() => Err(refused),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,146 @@
+//! Device streams at the leader: it finds the device's session, verifies its credential, and stores events.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_model::{
+    AuthKind, AuthScope, Authentication, Channel, DeviceId, ErrorCode, Grant, Identity, Level,
+};
+use roost_partition::AnnounceStream;
+use tokio::sync::Notify;
+
+use super::admission::enabled_record;
+use super::device::{Device, ServeAtDevice};
+use super::{Leadership, ServeAtLeader};
+use crate::ask;
+use crate::wire::device_stream::{
+    DeviceCredential, FindStreamSession, RevalidateStreams, StoreStreamEvent, StreamSession,
+    VerifyStreamCredential,
+};
+use crate::wire::error::{Refused, not_found};
+use crate::wire::reply::ReplyPort;
+use crate::wire::request::Answer;
+
+/// How long a node may take to close revoked streams before the leader goes on without.
+const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl ServeAtDevice for FindStreamSession {
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        let (leadership, subscribed) = (device.leadership.clone(), Arc::clone(&device.subscribed));
+        device.answer_with(reply, async move {
+            await_session(&leadership, &self, &subscribed).await
+        });
+    }
+}
+
+/// Returns at the first change of the identity's subscriptions; the caller asks again.
+async fn await_session(
+    leadership: &Leadership,
+    request: &FindStreamSession,
+    subscribed: &Notify,
+) -> Answer<FindStreamSession> {
+    let changed = subscribed.notified();
+    leadership.barrier().await?;
+    if let Some(session) = subscribed_session(leadership, &request.identity)? {
+        return Ok(Some(session));
+    }
+    let wait = Duration::from_millis(request.wait_ms.into());
+    match tokio::time::timeout(wait, changed).await {
+        Ok(()) => subscribed_session(leadership, &request.identity),
+        Err(_) => Ok(None),
+    }
+}
+
+fn subscribed_session(leadership: &Leadership, identity: &Identity) -> Answer<FindStreamSession> {
+    enabled_record(leadership, identity)?;
+    let session = leadership.reader().session(identity);
+    let Some(session) = session.filter(|one| one.channels.contains(Channel::Streams)) else {
+        return Ok(None);
+    };
+    let is_of_device = identity.is_module() && session.auth.scope == AuthScope::Device;
+    let is_certificate = session.auth.kind == AuthKind::X509;
+    let thumbprints = match authentication(leadership, identity, is_of_device)? {
+        Authentication::SelfSigned(thumbprints) if is_certificate => Some(thumbprints),
+        _ => None,
+    };
+    Ok(Some(StreamSession {
+        node: session.node,
+        epoch: session.epoch,
+        credential: DeviceCredential {
+            generation: session.generation,
+            grant: session.grant,
+            is_of_device,
+            key: session.key,
+            thumbprints,
+            expires_at: session.expires_at.filter(|_| is_certificate),
+        },
+    }))
+}
+
+/// The registered authentication of an identity, or of its device.
+fn authentication(
+    leadership: &Leadership,
+    identity: &Identity,
+    is_of_device: bool,
+) -> Result<Authentication, Refused> {
+    let device = Identity::device(identity.device.clone());
+    let owner = if is_of_device { &device } else { identity };
+    Ok(leadership.registered(owner)?.authentication)
+}
+
+impl ServeAtLeader for VerifyStreamCredential {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let (identity, credential) = (&self.identity, &self.credential);
+        leadership.barrier().await?;
+        if enabled_record(leadership, identity)?.generation != credential.generation {
+            return Err(not_found(identity));
+        }
+        let registered = authentication(leadership, identity, credential.is_of_device)?;
+        let is_valid = match (&credential.grant, registered) {
+            (Grant::Own, Authentication::Sas(keys)) => {
+                credential.key.is_some_and(|key| keys.have(key))
+            }
+            // A session does not record which of the thumbprints it matched.
+            (Grant::Own, Authentication::SelfSigned(now)) => {
+                credential.thumbprints.as_ref().is_some_and(|then| {
+                    let mut then = then.primary.iter().chain(&then.secondary);
+                    then.all(|thumbprint| now.contains(thumbprint))
+                })
+            }
+            // The stream's host checks these against the hub's settings.
+            (Grant::Authority(_), Authentication::CertificateAuthority)
+            | (Grant::Policy { .. }, _) => true,
+            _ => false,
+        };
+        let reason = "the device's credential was changed";
+        is_valid
+            .then_some(())
+            .ok_or_else(|| Refused::rejected(ErrorCode::IotHubUnauthorized, reason))
+    }
+}
+
+impl ServeAtLeader for StoreStreamEvent {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self { generation, stream } = self;
+        leadership
+            .propose(AnnounceStream { generation, stream })
+            .await
+    }
+}
+
+/// Has every node close the streams that a change of these devices or their modules has revoked. Await it before
+/// acknowledging the change. A node that is not reached finds out by its periodic check.
+pub(super) async fn revalidate_streams(leadership: &Leadership, devices: Vec<DeviceId>) {
+    let context = &leadership.context;
+    if devices.is_empty() || context.meta.borrow().level < Level::DOCUMENTS {
+        return;
+    }
+    let request = RevalidateStreams { devices };
+    let ask_node = |node| ask::node(context, node, request.clone(), REVALIDATION_TIMEOUT);
+    join_all(context.nodes().into_iter().map(ask_node)).await;
+}

@@ -1,0 +1,81 @@
+//! Device streams over a pair of links: a request to the device, and its answer with the same correlation id.
+
+use bytes::Bytes;
+use roost_edge::StreamOffer;
+use roost_model::Identity;
+use uuid::Uuid;
+
+use super::method::correlation_uuid;
+use crate::address::DeviceNode;
+use crate::codec::delivery_state::DeliveryState;
+use crate::codec::message::{Message, MessageId, Properties};
+use crate::codec::performative::{AmqpError, condition};
+use crate::codec::{Encode as _, Map, Value};
+use crate::connection::Connection;
+use crate::engine::{Delivery, Outgoing};
+
+impl Connection {
+    pub(super) fn send_stream_offer(&mut self, identity: &Identity, offer: StreamOffer) {
+        let Some(device) = self.devices.get_mut(identity) else {
+            return;
+        };
+        let (Some(link), Some(session)) = (device.receiver(DeviceNode::Streams), &device.session)
+        else {
+            // The reply goes, and the service hears that the connection ended.
+            return;
+        };
+        // The C SDK refuses a request with a property that is no string.
+        let properties = Map::new()
+            .string("IoThub-streaming-name", offer.name)
+            .string("IoThub-streaming-hostname", session.host().to_owned())
+            .string("IoThub-streaming-port", "443".to_owned())
+            .string("IoThub-streaming-url", offer.path.url(session.host()))
+            .string("IoThub-streaming-auth-token", offer.token);
+        let id = *Uuid::new_v4().as_bytes();
+        let message = Message {
+            properties: Some(Properties {
+                correlation_id: Some(MessageId::Uuid(id)),
+                ..Properties::default()
+            }),
+            application_properties: Some(properties),
+            ..Message::data(Bytes::new())
+        };
+        device.streams.retain(|(_, reply)| !reply.is_over());
+        device.streams.push((id, offer.reply));
+        self.send(link, Outgoing::new(message.to_bytes()), None);
+    }
+
+    /// Hands a device's answer to the service. One that nobody waits for is discarded.
+    pub(super) fn on_stream_answer(&mut self, identity: &Identity, delivery: &Delivery) {
+        let answer = read_answer(&delivery.payload);
+        let state = match answer {
+            Some(_) => DeliveryState::Accepted,
+            None => DeliveryState::rejected(AmqpError::new(
+                condition::INVALID_FIELD,
+                "an answer must have its request's correlation id and IoThub-streaming-is-accepted",
+            )),
+        };
+        let _ = self.engine.settle(delivery.link, delivery.delivery, state);
+        if let Some((id, is_accepted)) = answer
+            && let Some(device) = self.devices.get_mut(identity)
+            && let Some(at) = device.streams.iter().position(|(known, _)| *known == id)
+        {
+            let (_, reply) = device.streams.swap_remove(at);
+            match is_accepted {
+                true => reply.accept(None),
+                false => reply.reject(),
+            }
+        }
+    }
+}
+
+fn read_answer(payload: &Bytes) -> Option<([u8; 16], bool)> {
+    let message = Message::decode(payload).ok()?;
+    let id = correlation_uuid(message.properties?.correlation_id?)?;
+    let properties = message.application_properties?;
+    let is_accepted = match properties.get("IoThub-streaming-is-accepted")? {
+        Value::Boolean(is_accepted) => *is_accepted,
+        text => text.as_text()?.to_ascii_lowercase().parse().ok()?,
+    };
+    Some((id, is_accepted))
+}

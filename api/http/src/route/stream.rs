@@ -1,0 +1,175 @@
+//! `/twins/{id}/streams` and `/admin/streams`: requests, lists and closes device streams.
+
+use std::time::Duration;
+
+use actix_web::HttpResponse;
+use roost_actors::StreamCall;
+use roost_model::Identity;
+use roost_model::device_stream::{MULTIPLEX_PARAMETER, StreamId};
+use roost_model::limits::{MAX_STREAM_NAME_CHARS, STREAM_HANDSHAKE_SECONDS};
+use utoipa::ToSchema;
+
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::headers;
+use crate::respond::{self, Answer};
+
+const CONNECT_TIMEOUT_HEADER: &str = "iothub-streaming-connect-timeout-in-seconds";
+const RESPONSE_TIMEOUT_HEADER: &str = "iothub-streaming-response-timeout-in-seconds";
+const ACCEPTED_HEADER: &str = "iothub-streaming-is-accepted";
+/// As for direct methods.
+const MAX_TIMEOUT_SECONDS: u64 = 300;
+
+/// A device stream of which at least one end is connected.
+#[derive(ToSchema)]
+#[schema(as = DeviceStream, rename_all = "camelCase")]
+#[expect(
+    dead_code,
+    reason = "describes the document that roost_model's StreamSummary writes"
+)]
+pub(crate) struct StreamSchema {
+    id: String,
+    /// The device, or `device/module`.
+    target: String,
+    name: String,
+    /// The policy that signed the request.
+    policy: String,
+    /// The address of the service's WebSocket, once that is open.
+    service_peer: Option<String>,
+    /// The address of the device's WebSocket, once that is open.
+    device_peer: Option<String>,
+    requested_at: String,
+    bytes_to_device: u64,
+    bytes_from_device: u64,
+}
+
+/// Asks a device for a stream and waits for its answer.
+#[utoipa::path(post, path = "/twins/{id}/streams/{name}", tag = "service",
+    operation_id = "requestDeviceStream",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive"),
+        ("name" = String, Path, description = "Any name of up to 128 characters; the device gets it"),
+        ("iothub-streaming-connect-timeout-in-seconds" = Option<u32>, Header,
+            description = "How long to wait for a device that is not online; 0 by default, at most 300"),
+        ("iothub-streaming-response-timeout-in-seconds" = Option<u32>, Header,
+            description = "How long the device may take to answer; the hub waits 60 at most, and by default")),
+    responses(
+        (status = 200, description = "The device has accepted or rejected the stream", headers(
+            ("iothub-streaming-is-accepted" = String, description = "`True` or `False`"),
+            ("iothub-streaming-url" = String, description = "Where to open the WebSocket"),
+            ("iothub-streaming-auth-token" = String, description = "Its bearer token; valid once, for 60 s"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 403, description = "The device is disabled", body = ErrorBody),
+        (status = 404, description = "404001: no such device. 404103: it is not online", body = ErrorBody),
+        (status = 409, description = "The cluster's upgrade is not finished", body = ErrorBody),
+        (status = 429, description = "A limit in the settings `tunnels` is reached", body = ErrorBody),
+        (status = 504, description = "The device did not answer in time", body = ErrorBody)))]
+pub(crate) async fn request_device(call: Call) -> Answer {
+    let device = call.device()?;
+    request(call, device).await
+}
+
+/// Asks a module for a stream and waits for its answer, with the same headers as for a device.
+#[utoipa::path(post, path = "/twins/{id}/modules/{mid}/streams/{name}", tag = "service",
+    operation_id = "requestModuleStream",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive"),
+        ("mid" = String, Path, description = "Module id, case-sensitive"),
+        ("name" = String, Path, description = "Any name of up to 128 characters; the module gets it")),
+    responses(
+        (status = 200, description = "The module has accepted or rejected the stream"),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+        (status = 404, description = "404010: no such module. 404103: it is not online", body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 429, body = ErrorBody), (status = 504, body = ErrorBody)))]
+pub(crate) async fn request_module(call: Call) -> Answer {
+    let module = call.module()?;
+    request(call, module).await
+}
+
+/// Lists the hub's open streams, the oldest first. Roost's own.
+#[utoipa::path(get, path = "/admin/streams", tag = "service", operation_id = "listStreams",
+    responses(
+        (status = 200, body = Vec<StreamSchema>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    respond::document(&call.hub().list_streams().await)
+}
+
+/// Closes both ends of a stream. Roost's own.
+#[utoipa::path(delete, path = "/admin/streams/{stream}", tag = "service", operation_id = "closeStream",
+    params(("stream" = String, Path, description = "The stream's id")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody)))]
+pub(crate) async fn close(call: Call) -> Answer {
+    let id = call.params.get("stream").parse::<StreamId>();
+    let id = id.map_err(|error| ApiError::invalid(error.to_string()))?;
+    if call.hub().close_stream(id).await {
+        return respond::nothing();
+    }
+    let text = format!("there is no open stream {id}");
+    Err(ApiError::new(Code::NOT_FOUND, text))
+}
+
+async fn request(call: Call, target: Identity) -> Answer {
+    let principal = call.principal.as_ref();
+    let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
+    let response_seconds = seconds(&call, RESPONSE_TIMEOUT_HEADER)?.filter(|seconds| *seconds > 0);
+    let multiplex = call.headers().get(MULTIPLEX_PARAMETER);
+    Record::set_subject(&call.request, &target.to_string());
+    let stream = StreamCall {
+        target,
+        name: name(call.params.get("name"))?,
+        policy: principal.policy.clone(),
+        policy_key: principal.key(),
+        connect_timeout: Duration::from_secs(seconds(&call, CONNECT_TIMEOUT_HEADER)?.unwrap_or(0)),
+        response_timeout: Duration::from_secs(response_seconds.unwrap_or(STREAM_HANDSHAKE_SECONDS)),
+        multiplex: multiplex.and_then(|version| version.to_str().ok()?.parse().ok()),
+    };
+    let ticket = roost_streams::request(call.hub(), stream).await;
+    let ticket = ticket.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
+    let mut response = HttpResponse::Ok();
+    // The SDK for C compares these two words exactly.
+    let Some(ticket) = ticket else {
+        Record::set_details(&call.request, "rejected by the device");
+        return Ok(response.insert_header((ACCEPTED_HEADER, "False")).finish());
+    };
+    Record::set_details(&call.request, &format!("stream {}", ticket.path.stream));
+    let host = Some(headers::host(&call.request)).filter(|host| !host.is_empty());
+    let host = host.unwrap_or_else(|| call.edge().hub().to_string());
+    response
+        .insert_header((ACCEPTED_HEADER, "True"))
+        .insert_header(("iothub-streaming-url", ticket.path.url(&host)))
+        .insert_header(("iothub-streaming-auth-token", ticket.token));
+    if let Some(version) = ticket.multiplex {
+        response.insert_header((MULTIPLEX_PARAMETER, version.to_string()));
+    }
+    Ok(response.finish())
+}
+
+fn name(name: &str) -> Result<String, ApiError> {
+    if name.chars().count() > MAX_STREAM_NAME_CHARS || name.contains(char::is_control) {
+        return Err(ApiError::invalid(format!(
+            "invalid stream name: must be 1 to {MAX_STREAM_NAME_CHARS} characters, without control characters"
+        )));
+    }
+    Ok(name.to_owned())
+}
+
+fn seconds(call: &Call, header: &str) -> Result<Option<u64>, ApiError> {
+    let Some(value) = call.headers().get(header) else {
+        return Ok(None);
+    };
+    let text = String::from_utf8_lossy(value.as_bytes());
+    // The SDK for C# writes a floating-point number.
+    match text.trim().parse::<f64>() {
+        Ok(seconds) if (0.0..=MAX_TIMEOUT_SECONDS as f64).contains(&seconds) => {
+            Ok(Some(seconds.ceil() as u64))
+        }
+        _ => Err(ApiError::invalid(format!(
+            "invalid {header} \"{text:.32}\": must be 0 to {MAX_TIMEOUT_SECONDS}"
+        ))),
+    }
+}

@@ -1,0 +1,85 @@
+//! Records the begin and the end of a stream: a line in the audit log, and an event if the hub emits those.
+
+use std::time::Duration;
+
+use roost_actors::HubClient;
+use roost_model::Generation;
+use roost_model::device_stream::{StreamEnd, StreamSummary};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::message::End;
+use crate::metrics;
+
+/// How long a stopping node waits for the last event of a stream.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) struct Audit {
+    hub: HubClient,
+    /// Kept, because a deleted hub has none.
+    label: String,
+    generation: Generation,
+    begun: Instant,
+    /// Stores the latest event.
+    storing: Option<JoinHandle<()>>,
+}
+
+impl Audit {
+    pub(crate) fn new(hub: HubClient, generation: Generation) -> Audit {
+        Audit {
+            label: hub.unit().label(),
+            hub,
+            generation,
+            begun: Instant::now(),
+            storing: None,
+        }
+    }
+
+    /// Both ends are connected.
+    pub(crate) fn opened(&mut self, stream: StreamSummary) {
+        self.record("device stream opened", stream);
+    }
+
+    pub(crate) async fn ended(mut self, mut stream: StreamSummary, end: &End) {
+        metrics::ended(self.label.clone(), end.cause);
+        stream.end = Some(StreamEnd {
+            cause: end.cause.name().to_owned(),
+            reason: end.reason.clone(),
+            duration_ms: self.begun.elapsed().as_millis() as u64,
+        });
+        self.record("device stream closed", stream);
+        if let Some(storing) = self.storing {
+            let _ = tokio::time::timeout(EVENT_TIMEOUT, storing).await;
+        }
+    }
+
+    fn record(&mut self, action: &str, stream: StreamSummary) {
+        let end = stream.end.as_ref();
+        tracing::info!(
+            target: "audit",
+            name = %stream.target,
+            stream = %stream.id,
+            stream_name = stream.name,
+            by = format!("policy {}", stream.policy),
+            peer = stream.service_peer,
+            device_peer = stream.device_peer,
+            hub = self.label,
+            bytes_to_device = end.map(|_| stream.bytes_to_device),
+            bytes_from_device = end.map(|_| stream.bytes_from_device),
+            duration_ms = end.map(|end| end.duration_ms),
+            cause = end.map(|end| end.cause.as_str()),
+            reason = end.map(|end| end.reason.as_str()).filter(|reason| !reason.is_empty()),
+            "{action}"
+        );
+        let (hub, generation, previous) = (self.hub.clone(), self.generation, self.storing.take());
+        self.storing = Some(self.hub.spawn(async move {
+            if let Some(previous) = previous {
+                let _ = previous.await;
+            }
+            let id = stream.id;
+            if let Err(error) = hub.store_stream_event(generation, stream).await {
+                tracing::warn!(stream = %id, %error, "the event of a device stream was not stored");
+            }
+        }));
+    }
+}

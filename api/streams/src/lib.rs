@@ -1,0 +1,81 @@
+//! The hub's side of device streams: it relays the messages of two WebSockets, which may be at different nodes.
+//!
+//! ```text
+//!  first end ══ socket ─ pipe ─ splice ─ pipe ─ socket ══ second end
+//!               └───── the host's node ─────┘   └─ any node
+//! ```
+//!
+//! | module | job |
+//! |---|---|
+//! | `frame` | WebSocket frames: checks and unmasks those of a client |
+//! | `socket` | one WebSocket: data, pings and the closing handshake |
+//! | `message` | the messages in a pipe, and the causes of a stream's end |
+//! | `splice` | both pipes at the host: pairing, counting, limits and revocation |
+//! | `audit`, `metrics` | log lines, events and numbers |
+//!
+//! Every step holds one message of about 64 KiB at most, so an end that does not read stops the other end. The
+//! requests between nodes, with the tokens and the counts of open streams, are in `roost_actors`.
+
+mod audit;
+mod frame;
+mod message;
+mod metrics;
+mod socket;
+mod splice;
+
+use std::future::pending;
+
+use roost_actors::{HubClient, HubError, JoinedStream, StreamCall, StreamPipe, StreamTicket};
+use roost_model::device_stream::Side;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use audit::Audit;
+use message::Cause;
+pub use metrics::describe;
+
+/// [`HubClient::request_stream`], counted by its result.
+///
+/// # Errors
+/// As that.
+pub async fn request(hub: &HubClient, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
+    let answer = hub.request_stream(call).await;
+    let result = match &answer {
+        Ok(Some(_)) => "Accepted",
+        Ok(None) => "Rejected",
+        Err(error) => error.code().name(),
+    };
+    metrics::requested(hub.unit().label(), result);
+    answer
+}
+
+/// Relays one end of a stream until the stream ends. `socket` has completed the WebSocket handshake, and `stop`
+/// resolves when the node ends its streams.
+pub async fn relay(
+    hub: HubClient,
+    stream: JoinedStream,
+    side: Side,
+    socket: impl AsyncRead + AsyncWrite,
+    stop: impl Future<Output = ()>,
+) {
+    match stream {
+        JoinedStream::Host(stream) => {
+            let (ours, theirs) = StreamPipe::pair();
+            tokio::join!(
+                socket::carry(socket, side, ours, pending()),
+                splice::run(hub, stream, side, theirs, stop),
+            );
+        }
+        JoinedStream::Guest(guest) => {
+            let (mut summary, audit) = (guest.summary, Audit::new(hub, guest.generation));
+            let carried = socket::carry(socket, side, guest.pipe, stop).await;
+            // The host, which records the end otherwise, may be dead.
+            if carried.end.cause == Cause::NodeLost {
+                (summary.bytes_to_device, summary.bytes_from_device) = match side {
+                    Side::Service => (carried.read, carried.written),
+                    Side::Device => (carried.written, carried.read),
+                };
+                audit.ended(summary, &carried.end).await;
+            }
+        }
+    }
+}

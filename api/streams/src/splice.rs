@@ -1,0 +1,203 @@
+//! Joins the two ends of a stream at its host, within the hub's limits and for as long as both may use it.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use roost_actors::{
+    HostedStream, HubClient, PipeEnd, PipeReceiver, PipeSender, StreamCut, StreamPipe,
+};
+use roost_model::device_stream::Side;
+use roost_model::document::TunnelSettings;
+use roost_model::limits::STREAM_HANDSHAKE_SECONDS;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::audit::Audit;
+use crate::message::{Cause, End, Message};
+use crate::metrics::OpenStream;
+
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(STREAM_HANDSHAKE_SECONDS);
+const SETTINGS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Leaders report revocations at once; this check finds those that did not reach the node.
+const REGISTRY_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// How long the reason of the end may wait for room in a full pipe.
+const END_TIMEOUT: Duration = Duration::from_secs(2);
+
+struct Splice {
+    hub: HubClient,
+    stream: HostedStream,
+    /// The side of the first end.
+    side: Side,
+    metrics: OpenStream,
+    /// `tunnels.max_bytes_per_second`.
+    rate: AtomicU64,
+    /// Messages that were forwarded, in both directions.
+    forwarded: AtomicU64,
+}
+
+/// Runs a stream from the arrival of its first end to its end.
+pub(crate) async fn run(
+    hub: HubClient,
+    mut stream: HostedStream,
+    side: Side,
+    mut first: StreamPipe,
+    stop: impl Future<Output = ()>,
+) {
+    let (arrival, mut second) = (stream.second_end(), None);
+    let mut audit = Audit::new(hub.clone(), stream.generation());
+    let splice = Splice {
+        metrics: OpenStream::new(hub.unit().label()),
+        hub,
+        stream,
+        side,
+        rate: AtomicU64::new(0),
+        forwarded: AtomicU64::new(0),
+    };
+    let relay = async {
+        let (pipe, early) = match splice.pair(&mut first.receiver, arrival).await {
+            Ok(paired) => paired,
+            Err(end) => return end,
+        };
+        audit.opened(splice.stream.summary());
+        let StreamPipe { sender, receiver } = second.insert(pipe);
+        tokio::select! {
+            end = splice.forward(side, early, &mut first.receiver, sender) => end,
+            end = splice.forward(side.other(), None, receiver, &mut first.sender) => end,
+        }
+    };
+    let end = tokio::select! {
+        // Nothing is forwarded after a cut.
+        biased;
+        end = splice.supervise() => end,
+        () = stop => End::node_stopping(),
+        end = relay => end,
+    };
+    let summary = splice.stream.summary();
+    drop(splice);
+    let tell = async |pipe: Option<StreamPipe>| {
+        if let Some(mut pipe) = pipe {
+            let _ = timeout(END_TIMEOUT, pipe.sender.send(end.encode())).await;
+        }
+    };
+    tokio::join!(tell(Some(first)), tell(second), audit.ended(summary, &end));
+}
+
+impl Splice {
+    /// Waits for the second end. Also returns the first end's first message, if it has sent one meanwhile.
+    async fn pair(
+        &self,
+        first: &mut PipeReceiver,
+        arrival: impl Future<Output = StreamPipe>,
+    ) -> Result<(StreamPipe, Option<Bytes>), End> {
+        let mut early = None;
+        let first_leaves = async {
+            let received = first.recv().await;
+            if let Message::End(end) = Message::decode(received.as_ref().map_err(|end| *end)) {
+                return end;
+            }
+            early = received.ok();
+            std::future::pending().await
+        };
+        let second = tokio::select! {
+            second = timeout(HANDSHAKE_TIMEOUT, arrival) => second,
+            end = first_leaves => return Err(end),
+        };
+        second.map(|pipe| (pipe, early)).map_err(|_| {
+            let absent = self.side.other().name();
+            let reason =
+                format!("the {absent} did not connect within {STREAM_HANDSHAKE_SECONDS} seconds");
+            End::new(Cause::HandshakeTimeout, reason)
+        })
+    }
+
+    /// Forwards one direction until its side ends the stream.
+    async fn forward(
+        &self,
+        from: Side,
+        mut early: Option<Bytes>,
+        receiver: &mut PipeReceiver,
+        sender: &mut PipeSender,
+    ) -> End {
+        let mut next_turn = Instant::now();
+        loop {
+            let message = match early.take() {
+                Some(message) => message,
+                None => match receiver.recv().await {
+                    Ok(message) => message,
+                    Err(end) => return end.into(),
+                },
+            };
+            let payload_bytes = match Message::decode(Ok(&message)) {
+                Message::Frames { payload_bytes, .. } => u64::from(payload_bytes),
+                Message::End(end) => {
+                    // After all data, however long a slow reader takes for that.
+                    let _ = sender.send(message).await;
+                    return end;
+                }
+            };
+            if let rate @ 1.. = self.rate.load(Relaxed) {
+                // The timer's resolution must not lower the rate, so a late turn is made up for.
+                next_turn = next_turn.max(Instant::now() - SETTINGS_CHECK_INTERVAL / 10);
+                next_turn += Duration::from_secs_f64(payload_bytes as f64 / rate as f64);
+                tokio::time::sleep_until(next_turn).await;
+            }
+            match sender.send(message).await {
+                Ok(()) => {
+                    self.stream.count_bytes(from, payload_bytes);
+                    self.metrics.count_bytes(from, payload_bytes);
+                    self.forwarded.fetch_add(1, Relaxed);
+                }
+                // That side has ended; the other direction still holds its last messages.
+                Err(PipeEnd::Dropped) => {}
+                Err(lost) => return lost.into(),
+            }
+        }
+    }
+
+    /// Returns when the hub ends the stream.
+    async fn supervise(&self) -> End {
+        let check_registry = async {
+            loop {
+                sleep(REGISTRY_CHECK_INTERVAL).await;
+                self.stream.check_registry().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            cut = self.stream.cut() => match cut {
+                StreamCut::Revoked(reason) => End::new(Cause::Revoked, reason),
+                StreamCut::Closed => End::new(Cause::Operator, "closed by an operator of the hub"),
+            },
+            end = self.enforce_limits() => end,
+            end = check_registry => end,
+        }
+    }
+
+    async fn enforce_limits(&self) -> End {
+        let begun = Instant::now();
+        let (mut last_active, mut forwarded) = (begun, 0);
+        loop {
+            self.stream.check_settings();
+            let limits: TunnelSettings = self.hub.section().unwrap_or_default();
+            self.rate.store(limits.max_bytes_per_second, Relaxed);
+            let before = std::mem::replace(&mut forwarded, self.forwarded.load(Relaxed));
+            if before != forwarded {
+                last_active = Instant::now();
+            }
+            let is_past = |since: Instant, seconds: u32| {
+                seconds > 0 && since.elapsed().as_secs() >= u64::from(seconds)
+            };
+            let (longest, idle) = (limits.max_duration_seconds, limits.idle_timeout_seconds);
+            if is_past(begun, longest) {
+                let reason =
+                    format!("open for too long: tunnels.max_duration_seconds is {longest}");
+                return End::new(Cause::MaxDuration, reason);
+            }
+            if is_past(last_active, idle) {
+                let reason = format!("idle for too long: tunnels.idle_timeout_seconds is {idle}");
+                return End::new(Cause::Idle, reason);
+            }
+            sleep(SETTINGS_CHECK_INTERVAL).await;
+        }
+    }
+}

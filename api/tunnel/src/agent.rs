@@ -1,0 +1,135 @@
+//! The device's end: a module that stays connected to its hub, and joins streams to the ports that are allowed.
+//!
+//! It speaks MQTT over a WebSocket, so the hub's HTTPS port is all that it needs to reach.
+
+mod allowed;
+mod request;
+mod serve;
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use reqwest::header::SEC_WEBSOCKET_PROTOCOL;
+use roost_model::{HubName, Identity, SymmetricKey, Timestamp};
+use roost_mqtt::azure;
+use roost_mqtt::client::{Client, ConnectError, ConnectOptions, QoS};
+use tokio::time::Instant;
+
+pub use self::allowed::{Allowed, InvalidAllowed};
+use self::request::{REQUESTS, StreamRequest};
+use crate::mux::VERSION;
+use crate::websocket::WebSocket;
+
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// The hub ends the session when its token expires; open tunnels go on.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+const KEEP_ALIVE_SECONDS: u16 = 30;
+/// CONNACK's "not authorized".
+const NOT_AUTHORIZED: u8 = 5;
+
+/// The configuration of an agent.
+#[derive(Debug)]
+pub struct Agent {
+    /// The hub's name in tokens.
+    pub hub: HubName,
+    /// `host[:port]` of the hub's HTTPS listeners, tried in turn; at least one.
+    pub addresses: Vec<String>,
+    /// The module to connect as.
+    pub identity: Identity,
+    /// The key of the module or its device; none if `http` has a client certificate.
+    pub key: Option<SymmetricKey>,
+    /// Makes the connections to the hub, with HTTP/1.1.
+    pub http: reqwest::Client,
+    pub allowed: Vec<Allowed>,
+    /// The time that lies this far ahead.
+    pub clock: fn(Duration) -> Timestamp,
+}
+
+type Failure = Box<dyn Error + Send + Sync>;
+
+impl Agent {
+    /// Serves for ever. Connects again whenever the connection ends, with exponential backoff and jitter.
+    pub async fn run(self) {
+        let agent = Arc::new(self);
+        let mut backoff = INITIAL_BACKOFF;
+        for address in agent.addresses.iter().cycle() {
+            match agent.connect(address).await {
+                Ok(client) => {
+                    tracing::info!(address, identity = %agent.identity, "connected");
+                    let since = Instant::now();
+                    agent.take_requests(&client, address).await;
+                    tracing::warn!(address, "disconnected: {}", client.closed().await);
+                    // Two agents with one identity must not displace each other in a tight loop.
+                    if since.elapsed() > MAX_BACKOFF {
+                        backoff = INITIAL_BACKOFF;
+                    }
+                }
+                Err(error) => tracing::warn!(address, "cannot connect: {}", causes(&*error)),
+            }
+            tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
+        }
+    }
+
+    async fn connect(&self, address: &str) -> Result<Client, Failure> {
+        let request = self
+            .http
+            .get(format!("https://{address}/$iothub/websocket"));
+        let socket = WebSocket::connect(request.header(SEC_WEBSOCKET_PROTOCOL, "mqtt")).await?;
+        let (host, expiry) = (self.hub.as_str(), (self.clock)(TOKEN_LIFETIME));
+        let password = |key| azure::password(host, &self.identity, key, expiry);
+        let options = ConnectOptions {
+            username: Some(azure::username(host, &self.identity)),
+            password: self.key.as_ref().map(password),
+            keep_alive: KEEP_ALIVE_SECONDS,
+            ..ConnectOptions::new(address, self.identity.to_string())
+        };
+        let client = match Client::connect_over(socket, options).await {
+            Err(ConnectError::Refused(NOT_AUTHORIZED)) => {
+                let device = &self.identity.device;
+                return Err(format!(
+                    "not authorized: check the credential and the clock, that the hub's upgrade to 0.3 is finished, \
+                    and `roost device show {device}`"
+                )
+                .into());
+            }
+            connected => connected?,
+        };
+        client.subscribe(&[(REQUESTS, QoS::AtMostOnce)]).await?;
+        Ok(client)
+    }
+
+    /// Returns when the MQTT connection has ended. The tunnels that it began go on.
+    async fn take_requests(self: &Arc<Self>, client: &Client, address: &str) {
+        while let Some(message) = client.next_message().await {
+            if let Some(request) = StreamRequest::parse(&message.topic) {
+                let url = format!("https://{address}{}", request.path);
+                tokio::spawn(Arc::clone(self).accept(client.clone(), request, url));
+            }
+        }
+    }
+
+    /// Accepts a stream once its WebSocket is open, and serves it to its end.
+    async fn accept(self: Arc<Self>, client: Client, request: StreamRequest, url: String) {
+        let opened = WebSocket::connect(self.http.get(url).bearer_auth(&request.token)).await;
+        let multiplex = request.multiplex.map(|offered| offered.min(VERSION));
+        let answer = request.answer_topic(opened.is_ok(), multiplex);
+        // Without the answer, the hub closes the stream.
+        let _ = client.publish(&answer, &[], QoS::AtMostOnce).await;
+        drop(client);
+        let stream = request.id.as_str();
+        match (opened, multiplex) {
+            (Ok(socket), Some(_)) => serve::multiplexed(socket, &self.allowed, stream).await,
+            (Ok(socket), None) => serve::single(socket, &self.allowed, stream, &request.name).await,
+            (Err(error), _) => tracing::warn!(stream, "cannot open a stream: {}", causes(&error)),
+        }
+    }
+}
+
+/// An error with its sources, in one line.
+fn causes(error: &(dyn Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |&error| error.source());
+    Vec::from_iter(chain.map(ToString::to_string)).join(": ")
+}

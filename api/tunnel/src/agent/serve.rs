@@ -1,0 +1,128 @@
+//! Joins the connections of one stream to their targets.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use yamux::{Mode, Stream};
+
+use super::allowed::Allowed;
+use crate::mux::{self, MAX_AGENT_CONNECTIONS, Status, VERSION};
+use crate::records::{self, Until};
+use crate::websocket::WebSocket;
+use crate::{local, plain};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long targets may take to read what arrived before the tunnel ended.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Why a connection is not made, with the text for the service.
+type Refusal = (Status, String);
+
+/// Serves the stream of `roost tunnel`.
+pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str) {
+    tracing::info!(stream = id, "tunnel opened");
+    let (ending, allowed) = (socket.ending(), Arc::<[Allowed]>::from(allowed));
+    let mut multiplexer = mux::multiplexer(socket, Mode::Server);
+    let places = Arc::new(Semaphore::new(MAX_AGENT_CONNECTIONS));
+    let mut connections = JoinSet::new();
+    while let Some(Ok(stream)) = poll_fn(|cx| multiplexer.poll_next_inbound(cx)).await {
+        while connections.try_join_next().is_some() {}
+        let place = Arc::clone(&places).try_acquire_owned().ok();
+        connections.spawn(connection(
+            stream,
+            Arc::clone(&allowed),
+            id.to_owned(),
+            place,
+        ));
+    }
+    drop(multiplexer);
+    ending.set_lost();
+    if let Some(ended) = ending.error() {
+        tracing::info!(stream = id, "{ended}");
+    }
+    let _ = timeout(DRAIN_TIMEOUT, connections.join_all()).await;
+}
+
+/// Serves the stream of an Azure SDK: its name picks the target, and any other name the first one.
+pub(super) async fn single(socket: WebSocket, allowed: &[Allowed], id: &str, name: &str) {
+    let named = allowed.iter().find(|target| target.name == name);
+    let Some(target) = named.or(allowed.first()) else {
+        return;
+    };
+    match connect(target, id).await {
+        Ok(mut local) => {
+            let (input, output) = local.split();
+            if let Err(error) = Box::pin(plain::carry(socket, input, output, Duration::ZERO)).await
+            {
+                tracing::info!(stream = id, "{error}");
+                local::reset(local);
+            }
+        }
+        Err((_, reason)) => tracing::warn!(stream = id, "{reason}"),
+    }
+}
+
+async fn connection(
+    mut stream: Stream,
+    allowed: Arc<[Allowed]>,
+    id: String,
+    place: Option<OwnedSemaphorePermit>,
+) {
+    let Ok(Ok((version, name))) = timeout(CONNECT_TIMEOUT, mux::read_greeting(&mut stream)).await
+    else {
+        return;
+    };
+    let connected = match allowed.iter().find(|target| target.name == name) {
+        _ if version != VERSION => {
+            let reason = format!("the agent speaks version {VERSION}, not {version}");
+            Err((Status::UnknownVersion, reason))
+        }
+        _ if place.is_none() => Err((Status::Busy, "the tunnel has too many connections".into())),
+        Some(target) => connect(target, &id).await,
+        None => {
+            let names = Vec::from_iter(allowed.iter().map(|target| &*target.name)).join(", ");
+            let reason = format!("{name:?} is not allowed at the device; its agent allows {names}");
+            Err((Status::NotAllowed, reason))
+        }
+    };
+    let mut local = match connected {
+        Ok(local) => local,
+        Err((status, reason)) => {
+            tracing::warn!(stream = id, "{reason}");
+            let _ = mux::write_greeting(&mut stream, status as u8, &reason).await;
+            return;
+        }
+    };
+    // A failed write shows as a reset below.
+    let _ = mux::write_greeting(&mut stream, Status::Connected as u8, "").await;
+    let (input, output) = local.split();
+    if let Err(error) = records::carry(stream, input, output, Until::BothClosed).await {
+        tracing::info!(stream = id, name, "{error}");
+        local::reset(local);
+    }
+}
+
+async fn connect(target: &Allowed, id: &str) -> Result<TcpStream, Refusal> {
+    let address = &target.address;
+    let cannot =
+        |why: &dyn std::fmt::Display| format!("the device cannot connect to {address}: {why}");
+    match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(socket)) => {
+            tracing::info!(
+                stream = id,
+                name = target.name,
+                address,
+                "connection opened"
+            );
+            let _ = socket.set_nodelay(true);
+            Ok(socket)
+        }
+        Ok(Err(error)) => Err((Status::Unreachable, cannot(&error))),
+        Err(_) => Err((Status::TimedOut, cannot(&"timed out"))),
+    }
+}

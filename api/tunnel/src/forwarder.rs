@@ -1,0 +1,233 @@
+//! The service's end: opens connections to a device's targets, in as few device streams as possible.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use yamux::{Mode, Stream};
+
+use crate::error::TunnelError;
+use crate::mux::{self, MAX_CONNECTIONS, Multiplexer, Status, VERSION};
+use crate::records::{self, Until};
+use crate::websocket::{Ending, WebSocket};
+use crate::{local, plain};
+
+/// Longer than the agent tries to connect.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a device without the agent may take to answer after the client's half-close.
+const HALF_CLOSE_LINGER: Duration = Duration::from_secs(2);
+
+/// The open tunnels to one device.
+#[derive(Debug, Default)]
+pub struct Forwarder {
+    /// Locked while a stream is requested, so that simultaneous connections share it.
+    tunnels: Mutex<Vec<Arc<Tunnel>>>,
+}
+
+/// A stream that a device has accepted.
+#[derive(Debug)]
+pub struct DeviceStream {
+    pub socket: WebSocket,
+    /// Whether the device has agreed to carry many connections in it.
+    pub is_multiplexed: bool,
+}
+
+/// An open connection to a target.
+#[derive(Debug)]
+pub struct Connection(Carrier);
+
+#[derive(Debug)]
+enum Carrier {
+    Multiplexed(Stream, Place),
+    Plain(Box<WebSocket>),
+}
+
+/// A multiplexed device stream. It is closed when dropped.
+#[derive(Debug)]
+struct Tunnel {
+    opens: mpsc::Sender<oneshot::Sender<Stream>>,
+    /// Closed when the tunnel is to take no further connections.
+    places: Arc<Semaphore>,
+    ending: Ending,
+}
+
+/// One connection's share of a tunnel.
+#[derive(Debug)]
+struct Place {
+    tunnel: Arc<Tunnel>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Forwarder {
+    /// Connects to a target of the device. `request` asks the hub for a stream, when no open one has room.
+    ///
+    /// # Errors
+    /// Those of `request`, and [`TunnelError`].
+    pub async fn connect<E, F>(
+        &self,
+        target: &str,
+        request: impl Fn() -> F,
+    ) -> Result<Connection, E>
+    where
+        E: From<TunnelError>,
+        F: Future<Output = Result<DeviceStream, E>>,
+    {
+        loop {
+            let mut tunnels = self.tunnels.lock().await;
+            tunnels.retain(|tunnel| !tunnel.places.is_closed());
+            let reused = tunnels.iter().find_map(Tunnel::reserve);
+            let is_reused = reused.is_some();
+            let place = match reused {
+                Some(place) => place,
+                None => {
+                    let stream = request().await?;
+                    if !stream.is_multiplexed {
+                        return Ok(Connection(Carrier::Plain(Box::new(stream.socket))));
+                    }
+                    let tunnel = Tunnel::start(stream.socket);
+                    tunnels.push(Arc::clone(&tunnel));
+                    tunnel.reserve().ok_or_else(|| tunnel.failure())?
+                }
+            };
+            drop(tunnels);
+            match place.tunnel.greet(target).await {
+                Ok(stream) => return Ok(Connection(Carrier::Multiplexed(stream, place))),
+                Err(refused @ TunnelError::Refused(_)) => return Err(refused.into()),
+                // An old tunnel may have died unnoticed; no byte of the connection was sent yet.
+                Err(_) if is_reused => place.tunnel.places.close(),
+                Err(error) => {
+                    place.tunnel.places.close();
+                    return Err(error.into());
+                }
+            }
+        }
+    }
+}
+
+impl Connection {
+    /// Carries a local connection until both directions have ended. A failure resets it.
+    ///
+    /// # Errors
+    /// [`TunnelError`].
+    pub async fn carry(self, mut socket: TcpStream) -> Result<(), TunnelError> {
+        let _ = socket.set_nodelay(true);
+        let (input, output) = socket.split();
+        let carried = self.carry_until(input, output, Until::BothClosed).await;
+        carried.inspect_err(|_| local::reset(socket))
+    }
+
+    /// Carries standard input and output until the target has closed its side.
+    ///
+    /// # Errors
+    /// [`TunnelError`].
+    pub async fn carry_stdio(
+        self,
+        input: impl AsyncRead + Unpin,
+        output: impl AsyncWrite + Unpin,
+    ) -> Result<(), TunnelError> {
+        self.carry_until(input, output, Until::RemoteClosed).await
+    }
+
+    async fn carry_until(
+        self,
+        input: impl AsyncRead + Unpin,
+        output: impl AsyncWrite + Unpin,
+        until: Until,
+    ) -> Result<(), TunnelError> {
+        match self.0 {
+            Carrier::Plain(socket) => {
+                Box::pin(plain::carry(*socket, input, output, HALF_CLOSE_LINGER)).await
+            }
+            Carrier::Multiplexed(stream, place) => {
+                match records::carry(stream, input, output, until).await {
+                    Err(TunnelError::Reset) => Err(place.tunnel.failure()),
+                    carried => carried,
+                }
+            }
+        }
+    }
+}
+
+impl Tunnel {
+    fn start(socket: WebSocket) -> Arc<Tunnel> {
+        let (opens, requests) = mpsc::channel(MAX_CONNECTIONS);
+        let (places, ending) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), socket.ending());
+        let tunnel = Arc::new(Tunnel {
+            opens,
+            places: Arc::clone(&places),
+            ending: ending.clone(),
+        });
+        tokio::spawn(async move {
+            drive(mux::multiplexer(socket, Mode::Client), requests).await;
+            ending.set_lost();
+            places.close();
+        });
+        tunnel
+    }
+
+    fn reserve(self: &Arc<Self>) -> Option<Place> {
+        Some(Place {
+            _permit: Arc::clone(&self.places).try_acquire_owned().ok()?,
+            tunnel: Arc::clone(self),
+        })
+    }
+
+    /// Opens a yamux stream, and has the agent connect it to a target.
+    async fn greet(&self, target: &str) -> Result<Stream, TunnelError> {
+        let greeted = async {
+            let (open, opened) = oneshot::channel();
+            self.opens.send(open).await.ok()?;
+            let mut stream = opened.await.ok()?;
+            mux::write_greeting(&mut stream, VERSION, target)
+                .await
+                .ok()?;
+            Some((mux::read_greeting(&mut stream).await.ok()?, stream))
+        };
+        match tokio::time::timeout(GREETING_TIMEOUT, greeted).await {
+            Ok(Some(((status, _), stream))) if status == Status::Connected as u8 => Ok(stream),
+            Ok(Some(((_, reason), _))) => Err(TunnelError::Refused(reason)),
+            Ok(None) => Err(self.failure()),
+            Err(_) => Err(TunnelError::TimedOut),
+        }
+    }
+
+    /// Why one of its yamux streams has ended early.
+    fn failure(&self) -> TunnelError {
+        self.ending.error().unwrap_or(TunnelError::Reset)
+    }
+}
+
+/// Runs the multiplexer until it fails, or its [`Tunnel`] is dropped.
+async fn drive(
+    mut multiplexer: Multiplexer,
+    mut requests: mpsc::Receiver<oneshot::Sender<Stream>>,
+) {
+    let mut waiting = None;
+    poll_fn(|cx| {
+        loop {
+            if waiting.is_none() {
+                match requests.poll_recv(cx) {
+                    Poll::Ready(None) => return multiplexer.poll_close(cx).map(drop),
+                    Poll::Ready(request) => waiting = request,
+                    Poll::Pending => {}
+                }
+            }
+            if waiting.is_some()
+                && let Poll::Ready(opened) = multiplexer.poll_new_outbound(cx)
+            {
+                match (opened, waiting.take()) {
+                    (Ok(stream), Some(request)) => drop(request.send(stream)),
+                    _ => return Poll::Ready(()),
+                }
+            // The agent opens no streams; one that it does open is dropped, which resets it.
+            } else if !matches!(ready!(multiplexer.poll_next_inbound(cx)), Some(Ok(_))) {
+                return Poll::Ready(());
+            }
+        }
+    })
+    .await;
+}

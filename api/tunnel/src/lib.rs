@@ -1,0 +1,24 @@
+//! The two ends of a tunnel: `roost tunnel` at the service, and `roost agent` at the device.
+//!
+//! ```text
+//!  local port ─► Forwarder ══ WebSocket ══ hub ══ WebSocket ══ Agent ─► allowed port
+//! ```
+//!
+//! When both ends are these, they carry many TCP connections in one device stream (`mux`). With an Azure SDK at the
+//! other end, a stream is one connection (`plain`). All connections to the hub are HTTPS requests of the caller's
+//! client, so they take its proxy and its certificates.
+
+mod agent;
+mod error;
+mod forwarder;
+mod local;
+mod mux;
+mod plain;
+mod records;
+mod websocket;
+
+pub use agent::{Agent, Allowed, InvalidAllowed};
+pub use error::TunnelError;
+pub use forwarder::{Connection, DeviceStream, Forwarder};
+pub use mux::VERSION as MULTIPLEX_VERSION;
+pub use websocket::{HandshakeError, WebSocket, upgrade};

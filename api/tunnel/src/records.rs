@@ -1,0 +1,108 @@
+//! The bytes of one connection within a yamux stream.
+//!
+//! ```text
+//! [length u32][bytes] … [0 u32]      the empty record is the half-close
+//! ```
+//!
+//! yamux's own half-close is not used: after it, the crate sends no reset, so the other side of an aborted download
+//! would wait for credit for ever. Here every stream ends with a reset, and is complete if the empty record came first.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+
+use crate::error::TunnelError;
+use crate::mux::MAX_FRAME_BYTES;
+
+const HEADER_BYTES: usize = 4;
+/// How long the last answer of a local peer that takes no more bytes is still passed on.
+const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// When a connection is over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Until {
+    BothClosed,
+    /// For standard output, whose reader sees its end only when the process exits.
+    RemoteClosed,
+}
+
+/// Copies both ways.
+pub(crate) async fn carry(
+    stream: yamux::Stream,
+    input: impl AsyncRead + Unpin,
+    output: impl AsyncWrite + Unpin,
+    until: Until,
+) -> Result<(), TunnelError> {
+    let (mut reader, mut writer) = stream.split();
+    let mut sending = pin!(send(input, &mut writer));
+    let received = {
+        let mut receiving = pin!(receive(&mut reader, output));
+        tokio::select! {
+            received = &mut receiving => received,
+            sent = &mut sending => return match sent {
+                Ok(()) => receiving.await,
+                Err(error) => Err(error),
+            },
+        }
+    };
+    match received {
+        Ok(()) if until == Until::RemoteClosed => Ok(()),
+        Ok(()) => {
+            let mut nothing = [0];
+            tokio::select! {
+                sent = sending => sent,
+                _ = reader.read(&mut nothing) => Ok(()),
+            }
+        }
+        Err(error @ TunnelError::Local(_)) => {
+            let _ = tokio::time::timeout(LAST_ANSWER_TIMEOUT, sending).await;
+            Err(error)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Sends until the end of the input. Never returns after a reset, which the receiving side reports.
+async fn send(
+    mut input: impl AsyncRead + Unpin,
+    stream: &mut (impl futures::AsyncWrite + Unpin),
+) -> Result<(), TunnelError> {
+    let mut record = vec![0; MAX_FRAME_BYTES];
+    loop {
+        let read = input.read(&mut record[HEADER_BYTES..]).await;
+        let count = read.map_err(TunnelError::Local)?;
+        record[..HEADER_BYTES].copy_from_slice(&(count as u32).to_be_bytes());
+        if stream
+            .write_all(&record[..HEADER_BYTES + count])
+            .await
+            .is_err()
+        {
+            return std::future::pending().await;
+        }
+        if count == 0 {
+            return Ok(());
+        }
+    }
+}
+
+/// Receives until the half-close, and passes that on.
+async fn receive(
+    stream: &mut (impl futures::AsyncRead + Unpin),
+    mut output: impl AsyncWrite + Unpin,
+) -> Result<(), TunnelError> {
+    let (mut header, mut buffer) = ([0; HEADER_BYTES], vec![0; MAX_FRAME_BYTES]);
+    let reset = |_| TunnelError::Reset;
+    loop {
+        stream.read_exact(&mut header).await.map_err(reset)?;
+        let record = buffer.get_mut(..u32::from_be_bytes(header) as usize);
+        let record = record.ok_or(TunnelError::Reset)?;
+        if record.is_empty() {
+            return output.shutdown().await.map_err(TunnelError::Local);
+        }
+        stream.read_exact(record).await.map_err(reset)?;
+        output.write_all(record).await.map_err(TunnelError::Local)?;
+        output.flush().await.map_err(TunnelError::Local)?;
+    }
+}

@@ -1,0 +1,232 @@
+//! A client's WebSocket as a stream of bytes.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Buf as _, Bytes, BytesMut};
+use futures::{SinkExt as _, StreamExt as _};
+use reqwest::header::{
+    CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE,
+};
+use reqwest::{RequestBuilder, StatusCode, Upgraded};
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+
+use crate::error::TunnelError;
+
+/// With its header, a message fills four TLS records, and stays below the 64 KiB that Azure's clients expect.
+pub(crate) const MAX_MESSAGE_BYTES: usize = 64 * 1024 - 8;
+/// The library clears its buffer before each read, which returns one TLS record.
+const READ_BUFFER_BYTES: usize = 17 * 1024;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The hub pings every 30 seconds.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(95);
+/// RFC 6455, 1.3.
+const ACCEPT_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+
+/// Reads the bytes of all messages, and writes binary messages on flush.
+#[derive(Debug)]
+pub struct WebSocket {
+    messages: WebSocketStream<Upgraded>,
+    unread: Bytes,
+    unsent: BytesMut,
+    silence: Pin<Box<Sleep>>,
+    ending: Ending,
+}
+
+/// Why a [`WebSocket`] has ended, once it has. `None` inside stands for a normal close.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Ending(Arc<OnceLock<Option<String>>>);
+
+/// Why a WebSocket was not opened.
+#[derive(Debug, thiserror::Error)]
+pub enum HandshakeError {
+    #[error(transparent)]
+    Request(#[from] reqwest::Error),
+    #[error("the WebSocket was refused with {status}: {}", hub_message(body))]
+    Refused { status: StatusCode, body: String },
+    #[error("the answer to the WebSocket handshake has a wrong Sec-WebSocket-Accept")]
+    WrongAccept,
+    #[error("no answer to the WebSocket handshake within {HANDSHAKE_TIMEOUT:?}")]
+    TimedOut,
+}
+
+/// Sends a GET request as a WebSocket handshake, and returns the connection.
+///
+/// # Errors
+/// [`HandshakeError`].
+pub async fn upgrade(request: RequestBuilder) -> Result<Upgraded, HandshakeError> {
+    let key = STANDARD.encode(rand::random::<[u8; 16]>());
+    let accept = digest(
+        &SHA1_FOR_LEGACY_USE_ONLY,
+        format!("{key}{ACCEPT_SUFFIX}").as_bytes(),
+    );
+    let request = request
+        .header(CONNECTION, "Upgrade")
+        .header(UPGRADE, "websocket")
+        .header(SEC_WEBSOCKET_VERSION, "13")
+        .header(SEC_WEBSOCKET_KEY, key);
+    let handshake = async {
+        let response = request.send().await?;
+        let status = response.status();
+        if status != StatusCode::SWITCHING_PROTOCOLS {
+            let body = response.text().await.unwrap_or_default();
+            return Err(HandshakeError::Refused { status, body });
+        }
+        match response.headers().get(SEC_WEBSOCKET_ACCEPT) {
+            Some(given) if *given == STANDARD.encode(accept) => Ok(response.upgrade().await?),
+            _ => Err(HandshakeError::WrongAccept),
+        }
+    };
+    let answer = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
+    answer.unwrap_or(Err(HandshakeError::TimedOut))
+}
+
+/// The sentence in an error body of the hub; else the beginning of the body.
+fn hub_message(body: &str) -> String {
+    let document: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
+    let message = document["Message"].as_str().unwrap_or(body);
+    message.chars().take(300).collect()
+}
+
+impl WebSocket {
+    /// Opens the WebSocket at a GET request's URL.
+    ///
+    /// # Errors
+    /// [`HandshakeError`].
+    pub async fn connect(request: RequestBuilder) -> Result<WebSocket, HandshakeError> {
+        let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER_BYTES);
+        let config = Some(config.write_buffer_size(0));
+        let connection = upgrade(request).await?;
+        Ok(WebSocket {
+            messages: WebSocketStream::from_raw_socket(connection, Role::Client, config).await,
+            unread: Bytes::new(),
+            unsent: BytesMut::new(),
+            silence: Box::pin(tokio::time::sleep(SILENCE_TIMEOUT)),
+            ending: Ending::default(),
+        })
+    }
+
+    pub(crate) fn ending(&self) -> Ending {
+        self.ending.clone()
+    }
+
+    /// Takes the next message into `unread`, or records the end.
+    fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Poll::Ready(message) = self.messages.poll_next_unpin(cx) else {
+            ready!(self.silence.as_mut().poll(cx));
+            self.ending.set(Some("the hub does not answer".to_owned()));
+            return Poll::Ready(());
+        };
+        self.silence
+            .as_mut()
+            .reset(Instant::now() + SILENCE_TIMEOUT);
+        match message {
+            Some(Ok(Message::Close(frame))) => {
+                let frame = frame.filter(|frame| frame.code != CloseCode::Normal);
+                self.ending
+                    .set(frame.map(|frame| match frame.reason.is_empty() {
+                        true => format!("closed with code {}", frame.code),
+                        false => frame.reason.to_string(),
+                    }));
+            }
+            Some(Ok(data @ (Message::Binary(_) | Message::Text(_)))) => {
+                self.unread = data.into_data()
+            }
+            Some(Ok(_)) => {}
+            Some(Err(error)) => {
+                tracing::debug!(%error, "a WebSocket broke");
+                self.ending.set(Some(CONNECTION_LOST.to_owned()));
+            }
+            None => self.ending.set(None),
+        }
+        Poll::Ready(())
+    }
+
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if !self.unsent.is_empty() {
+            ready!(self.messages.poll_ready_unpin(cx)).map_err(io::Error::other)?;
+            let message = Message::Binary(self.unsent.split().freeze());
+            self.messages
+                .start_send_unpin(message)
+                .map_err(io::Error::other)?;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+const CONNECTION_LOST: &str = "the connection to the hub was lost";
+
+impl Ending {
+    fn set(&self, reason: Option<String>) {
+        let _ = self.0.set(reason);
+    }
+
+    /// Records the end, unless the WebSocket has seen one.
+    pub(crate) fn set_lost(&self) {
+        self.set(Some(CONNECTION_LOST.to_owned()));
+    }
+
+    /// The end, if there was one.
+    pub(crate) fn error(&self) -> Option<TunnelError> {
+        let reason = self.0.get()?.as_deref();
+        let reason = reason.unwrap_or("the other end has closed it");
+        Some(TunnelError::Ended(reason.to_owned()))
+    }
+}
+
+impl AsyncRead for WebSocket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        while self.unread.is_empty() {
+            match self.ending.0.get() {
+                Some(None) => return Poll::Ready(Ok(())),
+                Some(Some(reason)) => return Poll::Ready(Err(io::Error::other(reason.clone()))),
+                None => ready!(self.poll_message(cx)),
+            }
+        }
+        let count = self.unread.len().min(buffer.remaining());
+        buffer.put_slice(&self.unread[..count]);
+        self.unread.advance(count);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for WebSocket {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        if self.unsent.len() == MAX_MESSAGE_BYTES {
+            ready!(self.poll_send(cx))?;
+        }
+        let count = bytes.len().min(MAX_MESSAGE_BYTES - self.unsent.len());
+        self.unsent.extend_from_slice(&bytes[..count]);
+        Poll::Ready(Ok(count))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(cx))?;
+        self.messages.poll_flush_unpin(cx).map_err(io::Error::other)
+    }
+
+    /// Sends a close frame, which ends both directions.
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(cx))?;
+        self.messages.poll_close_unpin(cx).map_err(io::Error::other)
+    }
+}

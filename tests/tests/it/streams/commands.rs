@@ -1,0 +1,380 @@
+//! `roost tunnel` and `roost agent`, with each other and with Azure's kind of end.
+
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::time::Duration;
+
+use futures::SinkExt as _;
+use futures::future::join_all;
+use reqwest::Method;
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::Command;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::ends::{self, Running, assert_echoes, assert_reset, echo_server, echoing};
+use super::protocol::online;
+use super::raw::{Ticket, assert_closed, receive};
+use crate::cli::roost as output_of;
+use crate::fixture::{Publish, SOON, TestCertificate, TestDevice, file, node, owner};
+use crate::security::authorities::with_authority;
+
+pub(super) fn roost(line: &str) -> Command {
+    ends::roost(file().ca.parent().unwrap(), line)
+}
+
+pub(super) fn agent_of(device: &TestDevice, options: &str) -> Command {
+    let mut command = roost(&format!("agent {options}"));
+    command.env(
+        "ROOST_CONNECTION_STRING",
+        device.credential.connection_string(),
+    );
+    command
+}
+
+async fn assert_fails(mut command: Command, cause: &str) {
+    let output = command.stdin(Stdio::null()).output().await.unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && error.contains(cause),
+        "{output:?}"
+    );
+    assert!(output.stdout.is_empty(), "{output:?}");
+}
+
+async fn streams_of(target: &str) -> Vec<Value> {
+    let all: Vec<Value> =
+        serde_json::from_str(&output_of(&["tunnel", "list", "--json"]).await).unwrap();
+    all.into_iter()
+        .filter(|one| one["target"] == target)
+        .collect()
+}
+
+#[tokio::test]
+async fn connections_share_a_tunnel_and_none_holds_up_another() {
+    let (device, echo) = (TestDevice::create("tunnel-many").await, echo_server().await);
+    let mut application = device.attach(node(0));
+    let options = format!("--allow echo={echo} --via {}", node(1).address);
+    let _agent = Running::agent(&mut agent_of(&device, &options)).await;
+    let tunnel = Running::start(&mut roost("tunnel tunnel-many --port 0:echo"));
+    let port = tunnel.port_to("echo").await;
+
+    println!("one client writes and never reads");
+    let (mut stalled, block) = (echoing(port).await, vec![7; 1 << 20]);
+    let mut sent = 0;
+    while timeout(Duration::from_secs(1), stalled.write_all(&block))
+        .await
+        .is_ok()
+    {
+        sent += 1;
+        assert!(sent < 200, "the tunnel reads without bound");
+    }
+    join_all((0..19_u8).map(async |number| {
+        let (mut socket, sent) = (
+            TcpStream::connect(port).await.unwrap(),
+            vec![number; 200_000],
+        );
+        let ((mut reader, mut writer), mut echoed) = (socket.split(), Vec::new());
+        let send = async {
+            writer.write_all(&sent).await?;
+            writer.shutdown().await
+        };
+        tokio::try_join!(send, reader.read_to_end(&mut echoed)).unwrap();
+        assert!(echoed == [&sent[..], b"."].concat(), "connection {number}");
+    }))
+    .await;
+    assert_eq!(streams_of("tunnel-many/roost-agent").await.len(), 1);
+
+    println!("the application's session and the agent's leave each other alone");
+    application.send(&Publish::new(&device.topic(), "still here").bytes());
+    application.expect_ack(1).unwrap();
+    let _application = device.attach(node(2));
+
+    println!("the 65th connection gets a second tunnel");
+    drop(stalled);
+    let mut open = join_all((0..65).map(|_| echoing(port))).await;
+    let streams = streams_of("tunnel-many/roost-agent").await;
+    assert_eq!(streams.len(), 2);
+    for stream in streams {
+        let id = stream["id"].as_str().unwrap();
+        assert!(output_of(&["tunnel", "list"]).await.contains(id));
+        output_of(&["tunnel", "close", id]).await;
+    }
+    join_all(open.iter_mut().map(assert_reset)).await;
+    tunnel
+        .line_with("the tunnel has ended: closed by an operator")
+        .await;
+    echoing(port).await;
+}
+
+#[tokio::test]
+async fn an_aborted_download_ends_at_the_device_too() {
+    let (device, server) = (
+        TestDevice::create("tunnel-abort").await,
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+    );
+    let allow = format!("--allow file={}", server.local_addr().unwrap());
+    let _agent = Running::agent(&mut agent_of(&device, &allow)).await;
+    let tunnel = Running::start(&mut roost("tunnel tunnel-abort --port 0:file"));
+    let mut client = TcpStream::connect(tunnel.port_to("file").await)
+        .await
+        .unwrap();
+    client.shutdown().await.unwrap();
+    let (mut served, _) = timeout(SOON.limit, server.accept()).await.unwrap().unwrap();
+    assert_eq!(served.read(&mut [0]).await.unwrap(), 0);
+    served.write_u8(1).await.unwrap();
+    assert_eq!(client.read_u8().await.unwrap(), 1);
+    drop(client);
+    let mut endless = tokio::io::repeat(0);
+    let written = timeout(SOON.limit, tokio::io::copy(&mut endless, &mut served)).await;
+    written.expect("the server is told").unwrap_err();
+}
+
+#[tokio::test]
+async fn what_cannot_be_reached_is_refused_with_its_cause() {
+    let device = TestDevice::create("tunnel-refused").await;
+    let stdio = |target: &str| {
+        roost(&format!(
+            "tunnel tunnel-refused --connect-timeout 0s --stdio {target}"
+        ))
+    };
+    assert_fails(
+        roost("tunnel tunnel-nobody --stdio 22"),
+        "tunnel-nobody is not registered",
+    )
+    .await;
+    assert_fails(stdio("22"), "is `roost agent` running").await;
+    assert_fails(roost("agent --allow 22"), "--connection-string").await;
+    assert_fails(
+        agent_of(&device, "--allow a=1 --allow a=2"),
+        "names a twice",
+    )
+    .await;
+    let mut of_policy = roost("agent --allow 22");
+    of_policy.env(
+        "ROOST_CONNECTION_STRING",
+        &file().connection_strings.service,
+    );
+    assert_fails(of_policy, "belongs to a policy").await;
+
+    println!("another device's key creates no module");
+    let mut stranger = TestDevice::create("tunnel-stranger").await;
+    stranger.credential.identity = device.credential.identity.clone();
+    Running::start(&mut agent_of(&stranger, "--allow 22"))
+        .line_with("not authorized")
+        .await;
+    let modules: Vec<Value> = owner(0)
+        .call(Method::GET, "/devices/tunnel-refused/modules", None)
+        .await
+        .unwrap();
+    assert!(modules.is_empty());
+
+    // Bound, so that nobody else has the port, and not listening.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let (closed, echo) = (
+        closed
+            .local_addr()
+            .map(|address| (address, closed))
+            .unwrap(),
+        echo_server().await,
+    );
+    let options = format!("--allow closed={},echo={echo}", closed.0);
+    let agent = Running::agent(&mut agent_of(&device, &options)).await;
+    assert_fails(
+        stdio(&echo.to_string()),
+        "not allowed at the device; its agent allows closed, echo",
+    )
+    .await;
+    assert_fails(stdio("closed"), "Connection refused").await;
+    agent.line_with("is not allowed").await;
+    let mut piped = stdio("echo")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    piped
+        .stdin
+        .take()
+        .unwrap()
+        .write_all(b"hello")
+        .await
+        .unwrap();
+    let output = piped.wait_with_output().await.unwrap();
+    assert!(
+        output.status.success() && output.stdout == b"hello.",
+        "{output:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_device_without_the_agent_gets_a_stream_for_each_connection() {
+    let (_, device) = online("tunnel-azure-device").await;
+    let tunnel = Running::start(&mut roost("tunnel tunnel-azure-device --port 0:22"));
+    let port = tunnel.port_to("22").await;
+    let mut open = Vec::new();
+    for number in 0..2_u8 {
+        let mut client = TcpStream::connect(port).await.unwrap();
+        client.write_u8(number).await.unwrap();
+        let offer = device.next_offer().await;
+        assert_eq!(offer.name, "22");
+        device.answer(&offer, 200).await;
+        let mut socket = offer.ticket.open(&owner(1)).await.unwrap();
+        assert_eq!(receive(&mut socket).await, Message::binary(vec![number]));
+        socket.send(Message::binary("answer")).await.unwrap();
+        open.push((client, socket));
+    }
+    let ((mut first, ended), (second, mut left)) = (open.remove(0), open.remove(0));
+    drop((ended, second));
+    let mut answer = String::new();
+    first.read_to_string(&mut answer).await.unwrap();
+    assert_eq!(answer, "answer");
+    assert_closed(&mut left, 1000, "").await;
+
+    let _rejected = TcpStream::connect(port).await.unwrap();
+    device.answer(&device.next_offer().await, 400).await;
+    tunnel.line_with("has rejected the stream").await;
+}
+
+#[tokio::test]
+async fn the_stream_of_an_azure_service_goes_to_the_named_target_or_the_first() {
+    let device = TestDevice::create("tunnel-azure-service").await;
+    let [first, web] = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let options = format!(
+        "--allow {} --allow web={}",
+        first.local_addr().unwrap(),
+        web.local_addr().unwrap()
+    );
+    let _agent = Running::agent(&mut agent_of(&device, &options)).await;
+    for (name, server) in [("web", web), ("TestStream", first)] {
+        let path = format!("/twins/tunnel-azure-service/modules/roost-agent/streams/{name}");
+        let answer = owner(2)
+            .authorized(Method::POST, &path)
+            .send()
+            .await
+            .unwrap();
+        let mut socket = Ticket::of(&answer).open(&owner(2)).await.unwrap();
+        socket.send(Message::binary(vec![1])).await.unwrap();
+        server.set_nonblocking(true).unwrap();
+        let server = TcpListener::from_std(server).unwrap();
+        let (mut served, _) = timeout(SOON.limit, server.accept()).await.unwrap().unwrap();
+        assert_eq!(served.read_u8().await.unwrap(), 1);
+        served.write_u8(2).await.unwrap();
+        drop(served);
+        assert_eq!(receive(&mut socket).await, Message::binary(vec![2]));
+        assert_closed(&mut socket, 1000, "").await;
+    }
+}
+
+/// An agent with the device's certificate, and a connection through it.
+async fn with_certificate(id: &str, certificate: &TestCertificate) -> ([Running; 2], TcpStream) {
+    let pem = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{id}.pem"));
+    std::fs::write(&pem, &certificate.pem).unwrap();
+    let (echo, host) = (echo_server().await, &file().hostname);
+    let mut agent = roost(&format!(
+        "agent --allow echo={echo} --device {id} --hostname {host}"
+    ));
+    agent
+        .args(["--via", &node(1).address.to_string()])
+        .env("ROOST_CA", &file().ca);
+    let agent = Running::agent(agent.env("ROOST_CERTIFICATE", &pem).env("ROOST_KEY", &pem)).await;
+    let tunnel = Running::start(&mut roost(&format!("tunnel {id} --port 0:echo")));
+    let connection = echoing(tunnel.port_to("echo").await).await;
+    ([agent, tunnel], connection)
+}
+
+#[tokio::test]
+async fn an_agent_with_a_certificate_loses_its_tunnels_with_that() {
+    let certificate = TestCertificate::self_signed("tunnel-thumbprint");
+    let [_, thumbprint] = certificate.thumbprints();
+    output_of(&[
+        "device",
+        "create",
+        "tunnel-thumbprint",
+        "--thumbprint",
+        &thumbprint,
+    ])
+    .await;
+    let ([agent, tunnel], mut connection) =
+        with_certificate("tunnel-thumbprint", &certificate).await;
+    let other = serde_json::json!({"deviceId": "tunnel-thumbprint", "authentication": {
+        "type": "selfSigned", "x509Thumbprint": {"primaryThumbprint": "AB".repeat(32)}}});
+    let replace = owner(0).authorized(Method::PUT, "/devices/tunnel-thumbprint");
+    assert_eq!(
+        replace
+            .header("If-Match", "*")
+            .json(&other)
+            .send()
+            .await
+            .unwrap()
+            .status(),
+        200
+    );
+    assert_reset(&mut connection).await;
+    tunnel
+        .line_with("the device's credential was changed")
+        .await;
+    agent.line_with("not authorized").await;
+
+    output_of(&["device", "create", "tunnel-ca", "--x509-ca"]).await;
+    let mut open = None;
+    with_authority("tunnel-ca", async |authority| {
+        open = Some(with_certificate("tunnel-ca", &authority.issue("tunnel-ca")).await);
+    })
+    .await;
+    let ([agent, tunnel], mut connection) = open.unwrap();
+    assert_reset(&mut connection).await;
+    tunnel
+        .line_with("the device's credential was revoked")
+        .await;
+    agent.line_with("not authorized").await;
+}
+
+/// A proxy that leads every CONNECT to one node, and reports its request lines.
+async fn proxy() -> (SocketAddr, mpsc::Receiver<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, (seen, requests)) = (listener.local_addr().unwrap(), mpsc::channel(64));
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut client, mut head) = (BufReader::new(client), String::new());
+            while !head.ends_with("\r\n\r\n") && client.read_line(&mut head).await.unwrap() > 0 {}
+            seen.try_send(head).unwrap();
+            let mut hub = TcpStream::connect(node(0).https_address()).await.unwrap();
+            client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut hub).await });
+        }
+    });
+    (address, requests)
+}
+
+#[tokio::test]
+async fn both_ends_go_through_the_proxy_in_the_environment() {
+    let (device, echo) = (
+        TestDevice::create("tunnel-proxy").await,
+        echo_server().await,
+    );
+    let mut agent = agent_of(&device, &format!("--allow echo={echo} --via roost.local"));
+    let mut tunnel = roost("tunnel tunnel-proxy --port 0:echo --via roost.local");
+    let mut proxies = Vec::new();
+    for command in [&mut agent, &mut tunnel] {
+        let (address, requests) = proxy().await;
+        command
+            .env("HTTPS_PROXY", format!("http://{address}"))
+            .env("ROOST_CA", &file().ca);
+        proxies.push(requests);
+    }
+    let _agent = Running::agent(&mut agent).await;
+    let tunnel = Running::start(&mut tunnel);
+    assert_echoes(&mut echoing(tunnel.port_to("echo").await).await).await;
+    for mut requests in proxies {
+        assert!(
+            requests
+                .try_recv()
+                .unwrap()
+                .starts_with("CONNECT roost.local:443 ")
+        );
+    }
+}

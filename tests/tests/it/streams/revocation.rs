@@ -1,0 +1,72 @@
+//! A stream ends with the credentials of its ends, before their change is acknowledged.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::protocol::online;
+use super::raw::{assert_carries, assert_cut};
+use crate::cli::roost;
+use crate::fixture::{POLICIES, file, node, owner};
+
+#[tokio::test]
+async fn a_stream_outlives_the_devices_session_but_not_its_key() {
+    let (_, device) = online("streams-key").await;
+    let mut ends = device.stream(&owner(0), &owner(2)).await;
+    let (_, unopened) = device.tickets(&owner(0)).await;
+    device.client.disconnect().await;
+    let regenerate =
+        async |key| roost(&["device", "regenerate-key", "streams-key", "--key", key]).await;
+    regenerate("secondary").await;
+    assert_carries(&mut ends).await;
+    regenerate("primary").await;
+    assert_cut(ends, "the device's credential was changed").await;
+    unopened
+        .assert_refused(&owner(1), "credential was changed")
+        .await;
+}
+
+#[tokio::test]
+async fn a_stream_ends_when_its_device_is_disabled_or_deleted() {
+    for (id, cause) in [
+        ("streams-disabled", "is disabled"),
+        ("streams-deleted", "is not registered"),
+        ("streams-bulk", "is not registered"),
+    ] {
+        let (_, device) = online(id).await;
+        let ends = device.stream(&owner(2), &owner(2)).await;
+        let (service, path) = (owner(0), format!("/devices/{id}"));
+        let change = match id {
+            "streams-disabled" => service
+                .authorized(Method::PUT, &path)
+                .json(&json!({"deviceId": id, "status": "disabled"})),
+            "streams-deleted" => service.authorized(Method::DELETE, &path),
+            _ => service
+                .authorized(Method::POST, "/devices")
+                .json(&json!([{"id": id, "importMode": "delete"}])),
+        };
+        let answer = change.header("If-Match", "*").send().await.unwrap();
+        assert!(answer.status().is_success(), "{answer:?}");
+        assert_cut(ends, cause).await;
+    }
+}
+
+#[tokio::test]
+async fn a_stream_ends_with_the_key_of_its_policy() {
+    let _room = POLICIES.lock().await;
+    let (_, device) = online("streams-policy").await;
+    roost(&["policy", "create", "streams", "--rights", "ServiceConnect"]).await;
+    let policy: Value = owner(0)
+        .call(Method::GET, "/admin/policies/streams", None)
+        .await
+        .unwrap();
+    let (host, key) = (&file().hostname, policy["primaryKey"].as_str().unwrap());
+    let text = format!("HostName={host};SharedAccessKeyName=streams;SharedAccessKey={key}");
+    let service = roost_chaos::harness::ServiceClient::new(file(), node(1), &text).unwrap();
+    let mut ends = device.stream(&service, &owner(2)).await;
+    roost(&["policy", "rotate-key", "streams", "secondary"]).await;
+    assert_carries(&mut ends).await;
+    roost(&["policy", "rotate-key", "streams", "primary"]).await;
+    assert_cut(ends, "the policy streams was changed").await;
+    let deleted = owner(0).authorized(Method::DELETE, "/admin/policies/streams");
+    assert_eq!(deleted.send().await.unwrap().status(), 204);
+}
