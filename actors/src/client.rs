@@ -2,6 +2,7 @@
 
 mod authorities;
 mod configuration;
+mod device_configurations;
 mod device_stream;
 mod documents;
 mod events;
@@ -9,6 +10,7 @@ mod export;
 mod files;
 mod groups;
 mod import;
+mod jobs;
 mod method;
 mod module_owner;
 mod policies;
@@ -36,6 +38,7 @@ use crate::wire::request::Request;
 pub use crate::wire::error::HubError;
 pub use crate::wire::events::{Checkpoint, PartitionInfo, ReadFrom};
 pub use crate::wire::files::MissingFiles;
+pub use crate::wire::jobs::{JobView, Preview};
 pub use crate::wire::queue::{
     EnqueuedMessage, HoldTime, MessageDraft, ReceivedFeedback, ReceivedMessage,
 };
@@ -46,6 +49,7 @@ pub use crate::wire::registry::{
 pub use crate::wire::routing::LaneReport;
 pub use crate::wire::trouble::{Trouble, TroubleKind};
 pub use crate::wire::twin::TwinChange;
+pub use device_configurations::{ConfigurationDraft, ConfigurationExplanation, ConfigurationView};
 pub use device_stream::{
     GuestStream, HostedStream, JoinedStream, PipeEnd, PipeReceiver, PipeSender, StreamCall,
     StreamCut, StreamPipe, StreamTicket,
@@ -57,6 +61,7 @@ pub use files::{
     StartedUpload,
 };
 pub use import::{FailureHook, ImportFailure, ImportProgress, Importer};
+pub use jobs::{ContainerFile, JobDraft};
 pub use method::{MethodAnswer, MethodCall};
 pub use policies::PolicyDraft;
 pub use query::{QueryExplanation, QueryPage};

@@ -9,12 +9,14 @@
 mod activity;
 mod admission;
 mod agent;
+mod configurations;
 pub(crate) mod device;
 mod device_stream;
 mod duties;
 mod events;
 mod files;
 mod identity_quota;
+mod jobs;
 mod method;
 pub(crate) mod partition;
 mod proposal;
@@ -34,9 +36,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ractor::ActorRef;
-use roost_cluster::PartitionHandle;
+use roost_cluster::{PartitionHandle, blocking};
 use roost_model::{ConnectionEpoch, Identity, IdentityRecord, NodeId, PartitionId, Timestamp};
-use roost_partition::{Reader, SessionState};
+use roost_partition::{PartitionError, Reader, SessionState};
 
 use crate::ask;
 use crate::node::Context;
@@ -74,6 +76,7 @@ struct TermState {
     indexing: Indexing,
     lanes: LaneTable,
     copy_failure: files::CopyFailure,
+    jobs: jobs::JobTable,
 }
 
 /// Serves a request that passes no actor.
@@ -91,6 +94,7 @@ impl Leadership {
             indexing: Indexing::default(),
             lanes: LaneTable::default(),
             copy_failure: Default::default(),
+            jobs: Default::default(),
         });
         Leadership {
             context,
@@ -106,6 +110,16 @@ impl Leadership {
 
     pub(crate) fn reader(&self) -> &Reader {
         self.handle.reader()
+    }
+
+    /// Reads many rows on a blocking thread.
+    async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
+    ) -> Result<T, Refused> {
+        let reader = self.reader().clone();
+        let done = blocking::run(move || work(&reader)).await;
+        done.map_err(|_| Refused::Unknown)?.map_err(damaged)
     }
 
     pub(crate) fn now(&self) -> Timestamp {

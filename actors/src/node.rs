@@ -7,6 +7,7 @@ pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod files;
 pub(crate) mod identity_quota;
+pub(crate) mod jobs;
 pub(crate) mod link;
 pub(crate) mod method;
 pub(crate) mod metrics;
@@ -84,6 +85,8 @@ pub(crate) struct Context {
     pub(crate) identity_counts: IdentityCounts,
     pub(crate) troubles: Troubles,
     pub(crate) files: Files,
+    pub(crate) metric_cache: jobs::MetricCache,
+    pub(crate) downloads: parking_lot::Mutex<jobs::Downloads>,
 }
 
 /// The resources that all hubs of a node share.
@@ -152,6 +155,7 @@ pub fn describe() {
     method::describe_metrics();
     routing::describe_metrics();
     files::describe_metrics();
+    jobs::describe_metrics();
 }
 
 impl Context {
@@ -185,6 +189,8 @@ impl Context {
             index_reports: IndexUseReports::default(),
             identity_counts: IdentityCounts::default(),
             troubles: Troubles::default(),
+            metric_cache: Default::default(),
+            downloads: Default::default(),
         }
     }
 

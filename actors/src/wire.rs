@@ -18,6 +18,7 @@ pub(crate) mod error;
 pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod files;
+pub(crate) mod jobs;
 pub(crate) mod method;
 pub(crate) mod query;
 pub(crate) mod queue;
@@ -34,7 +35,9 @@ pub(crate) mod trouble;
 pub(crate) mod twin;
 
 use roost_model::device_stream::StreamSummary;
-use roost_model::file::{StoredFile, UploadId};
+use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
+use roost_model::file::{FileName, StoredFile, UploadId};
+use roost_model::job::{JobFile, JobId, LinkToken, ShareReport, TransferJob};
 use roost_model::routing::SetAside;
 use roost_model::{FeedbackBatch, LockToken, SymmetricKeys};
 use roost_partition::{DeadLetterView, FileOutcome, WaitingMessage};
@@ -146,6 +149,21 @@ request::requests! {
         ListStreams [12, 3] -> [0] Vec<StreamSummary>, AtNode, Always, 6;
         CloseStream [12, 4] -> [0] bool, AtNode, Always, 6;
         RevalidateStreams [12, 5] -> [0] (), AtNode, Always, 6;
+    }
+    jobs {
+        ChangeCatalog [28, 0] -> [0] jobs::CatalogAnswer, AtLeader, Always, 6;
+        ReadJob [28, 1] -> [0] Option<jobs::JobView>, AtLeader, Always, 6;
+        ListJobs [28, 2] -> [0] Vec<jobs::JobView>, AtLeader, Always, 6;
+        ListTransfers [28, 3] -> [0] Vec<TransferJob>, AtLeader, Always, 6;
+        ListJobFiles [28, 4] -> [0] Vec<(FileName, JobId)>, AtLeader, Always, 6;
+        SyncShares [28, 5] -> [0] Vec<Option<ShareReport>>, AtLeader, Always, 6;
+        RemoveShare [28, 6] -> [0] (), AtLeader, Always, 6;
+        PreviewTargets [28, 7] -> [0] (jobs::Preview, Option<Vec<u8>>), AtLeader, Always, 6;
+        OpenLink [28, 8] -> [0] JobFile, AtLeader, Always, 6;
+        RenewLink [28, 9] -> [0] (LinkToken, JobFile), AtLeader, Always, 6;
+        CountConfigurations [28, 10] -> [0] Vec<(u64, ConfigurationCounts)>, AtLeader, Always, 6;
+        ReadAppliedConfigurations [28, 11]
+            -> [0] (Vec<AppliedConfiguration>, Option<Vec<u8>>), AtLeader, Always, 6;
     }
     trouble {
         ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always, 2;

@@ -96,7 +96,7 @@ class Azurite(Files):
 
     def command(self):
         where = ["--blobHost", self.host, "--blobPort", str(self.port), "--cert", self.certificate, "--key", self.key]
-        return [program("azurite-blob"), *where, "--skipApiVersionCheck", "--disableTelemetry", "--silent"]
+        return [program("azurite-blob", os.environ.get("ROOST_NODE_PATH", "") + "/.bin"), *where, "--skipApiVersionCheck", "--disableTelemetry", "--silent"]
 
     def connection_string(self, password=PASSWORD):
         key = base64.b64encode(password.encode()).decode()

@@ -50,6 +50,7 @@ fn saw_enough(report: &Report) {
         ("changes of registry entries", evidence.entries, 100),
         ("sessions taken over", evidence.takeovers, 30),
         ("devices disabled", evidence.revocations, 30),
+        ("jobs", evidence.jobs, 5),
         ("uploads", evidence.uploads, 50),
         ("replicas", evidence.replicas, 45),
         ("connections through tunnels", evidence.tunnelled, 30),

@@ -54,6 +54,7 @@ async fn the_hub_keeps_its_promises_whatever_is_broken() {
         ("sessions taken over", evidence.takeovers, 30),
         ("devices disabled", evidence.revocations, 30),
         ("changes of registry entries", evidence.entries, 100),
+        ("jobs", evidence.jobs, 5),
         ("uploads", evidence.uploads, 50),
         ("replicas", evidence.replicas, 45),
     ] {

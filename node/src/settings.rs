@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use roost_model::document::{FileStoreSettings, SettingsSection, TunnelSettings};
+use roost_model::document::{FileStoreSettings, JobSettings, SettingsSection, TunnelSettings};
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
 
@@ -32,6 +32,7 @@ pub(crate) fn defaults(name: HubName) -> Settings {
 pub(crate) fn section_defaults() -> Settings {
     each(&json!({
         TunnelSettings::NAME: TunnelSettings::default(),
+        JobSettings::NAME: JobSettings::default(),
         FileStoreSettings::NAME: FileStoreSettings::default(),
     }))
 }

@@ -4,7 +4,7 @@ use std::future::ready;
 
 use roost_cluster::{MetaCommand, MetaState};
 use roost_model::document::Ceilings;
-use roost_model::{ETag, ErrorCode, HubConfiguration, Precondition};
+use roost_model::{ETag, ErrorCode, HubConfiguration, Level, MessageSource, Precondition};
 use serde_json::{Map, Value};
 
 use super::HubClient;
@@ -44,6 +44,19 @@ impl HubClient {
             let configuration = before
                 .changed(changes)
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+            let newer = [
+                MessageSource::DeviceJobLifecycle,
+                MessageSource::DeviceStream,
+            ];
+            if let Some(source) = configuration.events.iter().find(|one| newer.contains(one))
+                && self.context.meta.borrow().level < Level::DOCUMENTS
+            {
+                let reason = format!(
+                    "{} needs a finished upgrade: run `roost cluster upgrade`",
+                    source.name()
+                );
+                return Err(HubError::new(ErrorCode::GenericConflict, reason));
+            }
             let configuration = Box::new(configuration);
             Ok((
                 MetaCommand::Configure {

@@ -117,6 +117,8 @@ impl HubClient {
         name: &FileName,
         condition: FileCondition,
     ) -> Result<(), FileError> {
+        self.check_replaceable(self.file(name).await?.as_ref())
+            .await?;
         let delete = DeleteFile {
             name: name.clone(),
             condition,
@@ -125,6 +127,14 @@ impl HubClient {
         self.change_files(partition, FileCommand::Delete(delete))
             .await
             .map(drop)
+    }
+
+    /// Only a file of a back end can be that of a job.
+    async fn check_replaceable(&self, file: Option<&StoredFile>) -> Result<(), HubError> {
+        match file.filter(|file| file.headers.sha256.is_some()) {
+            Some(file) => self.check_unused(&file.name).await,
+            None => Ok(()),
+        }
     }
 
     async fn read_object(

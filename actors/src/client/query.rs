@@ -17,7 +17,7 @@ mod slices;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use roost_model::query::{Output, Program, Query};
+use roost_model::query::{Output, Program, Query, Source};
 use roost_model::{ErrorCode, Identity, PartitionId};
 use tokio::sync::Semaphore;
 
@@ -104,7 +104,7 @@ impl HubClient {
             .top
             .map_or(u64::MAX, |top| top.saturating_sub(delivered));
         let limit = u64::from(limit.max(1)).min(left) as usize;
-        let twins = program.output == Output::Twins;
+        let twins = program.output == Output::Twins && program.source != Source::Jobs;
         let partitions = self.asked(&program)?;
         let running = Running {
             client: self,

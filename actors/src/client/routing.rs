@@ -40,6 +40,12 @@ impl HubClient {
         document: Routing,
         precondition: Precondition,
     ) -> Result<Arc<HubRouting>, HubError> {
+        let mut sources = document.routes.iter().map(|route| route.source);
+        if sources
+            .any(|source| source == roost_model::routing::RouteSource::DeviceJobLifecycleEvents)
+        {
+            self.require_job_level()?;
+        }
         if writes_own_files(&document) {
             self.require_file_level()?;
         }

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
-use roost_model::document::{FileStoreSettings, SettingsSection, TunnelSettings};
+use roost_model::document::{FileStoreSettings, JobSettings, SettingsSection, TunnelSettings};
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -15,6 +15,7 @@ use crate::wire::error::HubError;
 /// The sections that are documents.
 const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<TunnelSettings>(PhantomData),
+    &SectionOf::<JobSettings>(PhantomData),
     &SectionOf::<FileStoreSettings>(PhantomData),
 ];
 

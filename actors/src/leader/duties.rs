@@ -2,7 +2,10 @@
 
 use futures::future::BoxFuture;
 
-use super::{Leadership, events, files, partition, query, queue, readers, revocation, routing};
+use super::{
+    Leadership, configurations, events, files, jobs, partition, query, queue, readers, revocation,
+    routing,
+};
 
 /// The function is called before the term's first request is served, so it can subscribe to events
 /// without a gap. Its future is dropped, wherever it waits, when the term ends.
@@ -21,6 +24,9 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(routing::save_lanes(leader)),
     |leader| Box::pin(files::sweep::sweep_files(leader)),
     |leader| Box::pin(files::copy::copy_files(leader)),
+    |leader| Box::pin(jobs::coordinator::coordinate_jobs(leader)),
+    |leader| Box::pin(jobs::runner::run_shares(leader)),
+    |leader| Box::pin(configurations::reconcile_configurations(leader)),
 ];
 
 /// The duties of one term, not yet running.

@@ -3,10 +3,9 @@
 pub(super) mod copy;
 pub(super) mod sweep;
 
-use roost_cluster::blocking;
 use roost_model::file::{FileNotification, FileRefusal, Upload};
 use roost_model::{Identity, Status, Timestamp};
-use roost_partition::{FileCommand, FileOutcome, PartitionError, Reader};
+use roost_partition::{FileCommand, FileOutcome};
 
 use super::{Leadership, ServeAtLeader};
 use crate::node::files::FileMetrics;
@@ -61,15 +60,16 @@ impl ServeAtLeader for ReadUpload {
 impl ServeAtLeader for FilterOpenUploads {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        read(leadership, move |reader| {
-            let found = self
-                .0
-                .iter()
-                .filter_map(|id| reader.upload(*id).transpose());
-            let open = found.filter(|one| !one.as_ref().is_ok_and(|one| one.is_finished));
-            open.map(|one| Ok(one?.id)).collect()
-        })
-        .await
+        leadership
+            .read(move |reader| {
+                let found = self
+                    .0
+                    .iter()
+                    .filter_map(|id| reader.upload(*id).transpose());
+                let open = found.filter(|one| !one.as_ref().is_ok_and(|one| one.is_finished));
+                open.map(|one| Ok(one?.id)).collect()
+            })
+            .await
     }
 }
 
@@ -83,10 +83,9 @@ impl ServeAtLeader for ReadFile {
 impl ServeAtLeader for ListFiles {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        read(leadership, move |reader| {
-            reader.files(&self.prefix, self.after.as_ref(), self.most as usize)
-        })
-        .await
+        leadership
+            .read(move |reader| reader.files(&self.prefix, self.after.as_ref(), self.most as usize))
+            .await
     }
 }
 
@@ -122,14 +121,4 @@ fn refusal(leadership: &Leadership, upload: &Upload) -> Result<Option<FileRefusa
 
 fn metrics(leadership: &Leadership) -> FileMetrics {
     FileMetrics::new(leadership.context.hub.label(), leadership.partition())
-}
-
-/// Reads many rows on a blocking thread.
-async fn read<T: Send + 'static>(
-    leadership: &Leadership,
-    work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
-) -> Result<T, Refused> {
-    let reader = leadership.reader().clone();
-    let done = blocking::run(move || work(&reader)).await;
-    done.map_err(|_| Refused::Unknown)?.map_err(damaged)
 }

@@ -5,11 +5,11 @@ use roost_model::{FeedbackBatch, IdentityRecord, LockToken};
 use roost_partition::{
     AnnounceStream, Attach, BuildIndex, Command, CreateIdentity, DeleteCheckpoint,
     DeleteDeadLetters, DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EnqueueMessage,
-    Enqueued, FileCommand, FileOutcome, IndexStep, LockFeedback, LockMessages, Locked, Outcome,
-    PurgeQueue, Purged, QueueOutcome, RegenerateKeys, Rejection, Renew, Renewed, ReportTwin,
-    ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SettleFeedback,
-    SettleMessage, Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated,
-    UpdateIdentity, UpdateTwin, Updated,
+    Enqueued, FileCommand, FileOutcome, IndexStep, JobCommand, JobOutcome, LockFeedback,
+    LockMessages, Locked, Outcome, PurgeQueue, Purged, QueueOutcome, RegenerateKeys, Rejection,
+    Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint,
+    SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed,
+    TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
 };
 
 use super::Leadership;
@@ -53,6 +53,7 @@ proposals! {
     SaveLaneDeadLetters -> (), Outcome::LaneSaved => ();
     DeleteLane -> (), Outcome::LaneSaved => ();
     FileCommand -> FileOutcome, Outcome::File(it) => it;
+    JobCommand -> JobOutcome, Outcome::Job(it) => it;
     AnnounceStream -> (), Outcome::Announced => ();
     TrimEvents -> Trimmed, Outcome::Trimmed(it) => it;
     UpdateTwin -> Box<TwinUpdated>, Outcome::TwinUpdated(it) => it;

@@ -13,7 +13,7 @@ use roost_cluster::Hub;
 use roost_cluster::rpc::Stream;
 use roost_files::FileStore;
 use roost_model::document::{DocumentKey, FileStoreSettings};
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 use roost_model::{ETag, ErrorCode, Level, NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::NotificationLimits;
 use tokio::sync::watch;
@@ -139,6 +139,17 @@ impl Context {
         let found = routing.document.endpoints.named(name);
         let (kind, endpoint) =
             found.ok_or_else(|| absent(format!("the hub has no endpoint {name}")))?;
+        self.open_object_store(kind, endpoint).await
+    }
+
+    /// Opens an object store under the rules for the hub's endpoints.
+    pub(crate) async fn open_object_store(
+        &self,
+        kind: EndpointKind,
+        endpoint: &Endpoint,
+    ) -> Result<Arc<dyn ObjectStore>, Failure> {
+        let absent = |reason: String| Failure::new(FailureKind::NotFound, reason);
+        let routing = self.routing().unwrap_or_default();
         let (Some(connector), Some(hub)) = (&self.node.connector, self.hub.name()) else {
             return Err(absent("this node reaches no endpoints".to_owned()));
         };

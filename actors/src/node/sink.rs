@@ -55,6 +55,16 @@ pub trait ObjectStore: Debug + Send + Sync {
         body: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxFuture<'a, Result<bool, Failure>>;
 
+    /// Writes an object whole or not at all, in place of any with this key. Only import and export jobs do.
+    fn replace<'a>(
+        &'a self,
+        key: &'a str,
+        body: BoxStream<'static, io::Result<Bytes>>,
+    ) -> BoxFuture<'a, Result<(), Failure>>;
+
+    /// An object's size, and a text that changes with its content.
+    fn describe<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(u64, String), Failure>>;
+
     /// The first bytes of a range that is not empty.
     fn read<'a>(&'a self, key: &'a str, range: Range<u64>)
     -> BoxFuture<'a, Result<Bytes, Failure>>;

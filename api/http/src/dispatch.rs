@@ -16,7 +16,7 @@ use crate::route::{Access, Route};
 use crate::router::{self, Match};
 use crate::state::Shared;
 use crate::transport::connection;
-use crate::{certificate, headers, respond};
+use crate::{certificate, files, headers, respond};
 
 /// Every request comes here: find its route, check the caller, run the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
@@ -44,15 +44,17 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         .app_data::<web::Data<Shared>>()
         .cloned()
         .ok_or_else(|| ApiError::internal("the application was built without its state"))?;
-    let is_upload = has_upload_token(&request, found.route.access);
-    let is_device = is_upload || matches!(found.route.access, Access::Device | Access::Tunnel);
+    let is_link =
+        found.route.access == Access::File && files::link_token(&request, &found.params).is_some();
+    let has_own_token = is_link || has_upload_token(&request, found.route.access);
+    let is_device = has_own_token || matches!(found.route.access, Access::Device | Access::Tunnel);
     if is_device && connection::is_spare() {
         shared.state.edge.files().count_rejection("https");
         return respond::node_is_full();
     }
     let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
     let mut principal = None;
-    if !is_upload {
+    if !has_own_token {
         principal = guard(&request, &found, &edge).await?;
         Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
     }

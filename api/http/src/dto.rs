@@ -12,6 +12,7 @@ mod capabilities;
 mod checkpoint;
 mod checkpoint_request;
 mod cluster_key;
+pub(crate) mod configuration;
 mod connection;
 mod consumer_group;
 mod device;

@@ -62,7 +62,10 @@ async fn run(
     }
 }
 
-async fn next(exporter: &mut Exporter, contents: Contents) -> Result<Option<Bytes>, ApiError> {
+pub(crate) async fn next(
+    exporter: &mut Exporter,
+    contents: Contents,
+) -> Result<Option<Bytes>, ApiError> {
     let Some(identities) = exporter.next().await? else {
         return Ok(None);
     };

@@ -3,12 +3,14 @@
 mod body;
 mod conditions;
 mod download;
+mod link;
 mod properties;
 mod range;
 
 pub(crate) use body::LongBody;
 pub(crate) use conditions::write_condition;
 pub(crate) use download::{describe_version, download};
+pub(crate) use link::{download_link, link_token};
 pub(crate) use properties::{content_md5, properties};
 
 use roost_model::file::{FileName, FileRefusal, StoredFile};

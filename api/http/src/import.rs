@@ -25,8 +25,10 @@ use tokio_util::sync::CancellationToken;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
+pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
 use work::Order;
+pub(crate) use work::operation;
 
 /// Parts of the request body that wait to be worked on.
 const CHUNKS: usize = 16;

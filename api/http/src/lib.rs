@@ -44,6 +44,7 @@ mod sse;
 mod state;
 #[cfg(test)]
 mod testing;
+mod transfer_jobs;
 mod transport;
 mod tunnel;
 
@@ -54,4 +55,5 @@ pub use openapi::openapi;
 pub use probes::{Probes, serve_probes, serve_probes_within};
 pub use server::{ServerHandle, StartError, serve};
 pub use state::HttpState;
+pub use transfer_jobs::run_transfer_jobs;
 pub use tunnel::WebSocketTunnels;

@@ -12,6 +12,7 @@ mod bridge;
 mod bulk;
 mod checkpoint;
 mod cluster;
+mod configuration;
 mod connection;
 mod consumer_group;
 mod device;
@@ -30,6 +31,8 @@ mod hub_move;
 mod hub_recovery;
 mod hub_share;
 mod hubs;
+mod job;
+mod job_link;
 mod keys;
 pub(crate) mod method;
 mod module;
@@ -42,6 +45,7 @@ mod statistics;
 mod stream;
 mod telemetry;
 mod transfer;
+mod transfer_job;
 mod twin;
 mod twin_query;
 mod web_socket;
@@ -242,6 +246,31 @@ routes! {
     PUT    "/admin/files/{path}"                       ServiceConnect => file::put,
     DELETE "/admin/files/{path}"                       ServiceConnect => file::delete,
     GET    "/admin/files-status"                       ServiceConnect => file_status::get,
+    GET    "/jobs/v2/query"                            ServiceConnect => job::list
+        ["jobType" "jobStatus"],
+    GET    "/jobs/v2/{id}"                             ServiceConnect => job::get,
+    PUT    "/jobs/v2/{id}"                             ServiceConnect => job::put
+        ["dryRun"],
+    POST   "/jobs/v2/{id}/cancel"                      ServiceConnect => job::cancel,
+    POST   "/jobs/v2/{id}/pause"                       ServiceConnect => job::pause,
+    POST   "/jobs/v2/{id}/resume"                      ServiceConnect => job::resume,
+    GET    "/devices/{id}/jobs/{jobId}/files/{path}"   Device         => job_link::device,
+    GET    "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}"
+                                                       Device         => job_link::module,
+    POST   "/jobs/create"                              RegistryRead   => transfer_job::create,
+    GET    "/jobs"                                     RegistryRead   => transfer_job::list,
+    GET    "/jobs/{id}"                                RegistryRead   => transfer_job::get,
+    DELETE "/jobs/{id}"                                RegistryWrite  => transfer_job::cancel,
+    GET    "/configurations"                           ServiceConnect => configuration::list
+        ["top"],
+    POST   "/configurations/testQueries"               ServiceConnect => configuration::test_queries,
+    GET    "/configurations/{id}"                      ServiceConnect => configuration::get,
+    PUT    "/configurations/{id}"                      ServiceConnect => configuration::put
+        ["dryRun"],
+    DELETE "/configurations/{id}"                      ServiceConnect => configuration::delete
+        ["removeSettings"],
+    GET    "/twins/{id}/configurations"                ServiceConnect => configuration::explain_device,
+    GET    "/twins/{id}/modules/{mid}/configurations"  ServiceConnect => configuration::explain_module,
     GET    "/messages/events"                          ServiceConnect => event_stream::get,
     GET    "/messages/events/partitions/{p}"           ServiceConnect => event_page::get
         ["from" "value" "consumerGroup" "max" "wait"],
@@ -258,8 +287,10 @@ routes! {
         ["firstLine"],
     GET    "/admin/backup/hub"                         Owner          => backup::hub,
     GET    "/admin/backup/record"                      Owner          => backup::record,
-    POST   "/admin/backup/hold"                        Owner          => backup::hold,
-    GET    "/admin/backup/partitions/{p}/files"        Owner          => backup::files,
+    POST   "/admin/backup/hold"                        Owner          => backup::hold
+        ["id" "seconds"],
+    GET    "/admin/backup/partitions/{p}/files"        Owner          => backup::files
+        ["contents"],
     GET    "/admin/backup/partitions/{p}/rows"         Owner          => backup::rows,
     GET    "/admin/backup/partitions/{p}/events"       Owner          => backup::events
         ["from" "to"],

@@ -15,7 +15,7 @@ use super::ledger::Ledger;
 use super::sdk::SdkDevices;
 use super::stage::{Stage, Turns};
 use super::workload::feedback::{self, Feedback};
-use super::workload::{access, desired, entry, message, method, read, swap, takeover, upload};
+use super::workload::{access, desired, entry, job, message, method, read, swap, takeover, upload};
 use crate::harness::{Fleet, Patience, ServiceClient, Trust, until};
 use crate::uploads::Uploads;
 
@@ -32,6 +32,7 @@ const ENTRY: Duration = Duration::from_millis(300);
 const TAKEOVER: Duration = Duration::from_secs(2);
 const ACCESS: Duration = Duration::from_secs(1);
 const UPLOAD: Duration = Duration::from_secs(1);
+const JOB: Duration = Duration::from_secs(2);
 const VISIT: Duration = Duration::from_millis(200);
 /// A node that stands still grants no session; the next one is tried then.
 const CONNECT: Duration = Duration::from_secs(5);
@@ -46,6 +47,7 @@ pub(super) struct Crew {
     /// The same for devices whose device side is the Python SDK.
     pub(super) sdk_ledgers: Vec<Arc<Ledger>>,
     pub(super) feedback: Arc<Feedback>,
+    pub(super) jobs: Arc<Journal<String, ()>>,
     pub(super) uploads: Arc<Uploads>,
     pub(super) nodes: Arc<[ServiceClient]>,
     stage: watch::Sender<Stage>,
@@ -71,6 +73,7 @@ impl Crew {
             ledgers: Vec::new(),
             sdk_ledgers: Vec::new(),
             feedback: Arc::default(),
+            jobs: Arc::default(),
             uploads: Arc::default(),
             nodes: services?.into(),
             stage: watch::Sender::new(Stage::Work),
@@ -102,6 +105,9 @@ impl Crew {
             crew.turns(FEEDBACK),
         );
         crew.devices.spawn(reader);
+        job::create_targets(&crew.nodes[0]).await?;
+        let jobs = job::schedule(Arc::clone(&crew.jobs), crew.back_end(0), crew.turns(JOB));
+        crew.workers.spawn(jobs);
         Ok(crew)
     }
 

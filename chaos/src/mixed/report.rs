@@ -70,6 +70,8 @@ pub struct Evidence {
     pub revocations: u64,
     /// Acknowledged messages of SDKs.
     pub sdk_messages: u64,
+    /// Jobs that have run to their end.
+    pub jobs: u64,
     /// Acknowledged uploads of files.
     pub uploads: u64,
     /// Replicas of partitions that were compared in the end.
@@ -176,6 +178,7 @@ impl Evidence {
             takeovers: self.takeovers + other.takeovers,
             revocations: self.revocations + other.revocations,
             sdk_messages: self.sdk_messages + other.sdk_messages,
+            jobs: self.jobs + other.jobs,
             uploads: self.uploads + other.uploads,
             replicas: self.replicas + other.replicas,
             tunnelled: self.tunnelled + other.tunnelled,
@@ -207,43 +210,7 @@ impl fmt::Display for Report {
             f,
             "{seconds:.0} s of work; connections of devices that broke: {breaks}"
         )?;
-        let Evidence {
-            changes,
-            writes,
-            unknown_done,
-            versions,
-            notices,
-            feedback,
-            redelivered,
-            repeated,
-            runs,
-            entries,
-            takeovers,
-            revocations,
-            sdk_messages,
-            uploads,
-            replicas,
-            tunnelled,
-            ..
-        } = self.evidence;
-        write!(f, "{changes} changes of twins: {writes} acknowledged")?;
-        writeln!(f, ", {unknown_done} done without")?;
-        writeln!(
-            f,
-            "{versions} versions read or made; {notices} notifications of desired properties"
-        )?;
-        write!(
-            f,
-            "{feedback} messages settled; delivered again: {redelivered}"
-        )?;
-        writeln!(f, ", on the same connection: {repeated}")?;
-        writeln!(f, "{runs} methods run; {entries} registry entries changed")?;
-        writeln!(
-            f,
-            "{takeovers} sessions taken over; {revocations} devices disabled; {sdk_messages} messages of SDKs"
-        )?;
-        writeln!(f, "{uploads} files uploaded; {replicas} replicas compared")?;
-        writeln!(f, "{tunnelled} connections through tunnels")?;
+        write!(f, "{}", self.evidence)?;
         let Findings {
             acked,
             stored,
@@ -263,6 +230,54 @@ impl fmt::Display for Report {
             )?;
         }
         write!(f, "broken promises: {}", self.broken.len())
+    }
+}
+
+impl fmt::Display for Evidence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Evidence {
+            changes,
+            writes,
+            unknown_done,
+            versions,
+            notices,
+            feedback,
+            redelivered,
+            repeated,
+            runs,
+            entries,
+            takeovers,
+            revocations,
+            sdk_messages,
+            jobs,
+            uploads,
+            replicas,
+            tunnelled,
+            ..
+        } = self;
+        writeln!(
+            f,
+            "{changes} changes of twins: {writes} acknowledged, {unknown_done} done without"
+        )?;
+        writeln!(
+            f,
+            "{versions} versions read or made; {notices} notifications of desired properties"
+        )?;
+        write!(
+            f,
+            "{feedback} messages settled; delivered again: {redelivered}"
+        )?;
+        writeln!(f, ", on the same connection: {repeated}")?;
+        writeln!(f, "{tunnelled} connections through tunnels")?;
+        writeln!(f, "{runs} methods run; {entries} registry entries changed")?;
+        writeln!(
+            f,
+            "{takeovers} sessions taken over; {revocations} devices disabled; {sdk_messages} messages of SDKs"
+        )?;
+        writeln!(
+            f,
+            "{jobs} jobs run; {uploads} files uploaded; {replicas} replicas compared"
+        )
     }
 }
 

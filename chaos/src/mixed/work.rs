@@ -12,7 +12,7 @@ use super::invariant::{self, Facts};
 use super::nemesis::Hit;
 use super::operation::Operation;
 use super::report::{Excuse, Report};
-use super::workload::upload;
+use super::workload::{job, upload};
 use crate::harness::{Fleet, Patience};
 use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
 
@@ -127,6 +127,7 @@ impl Work {
         let duration = self.begin.elapsed();
         let mut broken = Vec::new();
         self.crew.finish(&mut broken).await;
+        let jobs = job::audit(&self.crew.jobs, &self.crew.nodes[0], &mut broken).await?;
         let journals = self.load.finish().await;
         let read = self.reading.finish().await?;
         let replicas = fleet.service(teller)?.compare_replicas().await?;
@@ -134,6 +135,7 @@ impl Work {
 
         let mut report = Report::new(duration, hits, excuses, broken);
         report.peak = self.peak;
+        report.evidence.jobs = jobs;
         report.evidence.replicas = replicas.compared;
         let read = self.crew.hold(read, &mut report).await?;
         report.audit(audit(&journals, read.telemetry));

@@ -5,6 +5,7 @@ pub(super) mod access;
 pub(super) mod desired;
 pub(super) mod entry;
 pub(super) mod feedback;
+pub(super) mod job;
 pub(super) mod message;
 pub(super) mod method;
 pub(super) mod read;

@@ -198,7 +198,7 @@ pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Resul
                 breaches.push("replicas do not come to the same position".to_owned());
             }
             breaches.extend(invariant::check_replicas(world, hub.id, true));
-            breaches.extend(hub.workload.audit_files(world)?);
+            breaches.extend(hub.workload.audit_outcomes(world)?);
         }
         world
             .streams

@@ -9,8 +9,10 @@ mod deliveries;
 mod fence;
 mod files;
 mod isolation;
+mod jobs;
 mod messages;
 mod methods;
+mod outcomes;
 mod probe;
 mod registers;
 mod routes;
@@ -68,6 +70,7 @@ struct Shared {
     hub: UnitId,
     history: History,
     devices: Mutex<Vec<Device>>,
+    fleets: Mutex<BTreeMap<u64, jobs::Fleet>>,
     uploads: Uploads,
     /// What clients have found when they read their files back.
     file_breaches: Mutex<Vec<String>>,
@@ -106,6 +109,7 @@ impl Workload {
             hub,
             history,
             devices: Mutex::default(),
+            fleets: Mutex::default(),
             uploads: Uploads::default(),
             file_breaches: Mutex::default(),
             stopping: watch::Sender::new(false),
@@ -237,6 +241,7 @@ impl Workload {
         node.spawn(messages::read_feedback(self.client(services), false));
         node.spawn(deliveries::run(self.client(services)));
         node.spawn(files::run(self.client(services)));
+        node.spawn(jobs::run(self.client(services)));
     }
 
     /// Lets every client end with what it is at.

@@ -150,6 +150,44 @@ async fn a_backup_goes_on_when_its_node_is_killed() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_hub_has_its_configurations_and_its_unfinished_jobs_paused() -> anyhow::Result<()>
+{
+    let mut hub = Hub::new("jobs", 1).await?;
+    let (file, config) = (hub.file("hub.backup"), hub.file("node-1.toml"));
+    let operator = hub.fleet.operator(1);
+    let floor = ["--where", "tags.floor = 1"];
+    for words in [
+        &["job", "create", "done", "--tags", r#"{"a":1}"#, "--wait"][..],
+        &["job", "create", "open", "--method", "reboot"],
+        &["configuration", "create", "base", "--content", r#"{"b":2}"#],
+    ] {
+        operator.run(&[words, &floor].concat()).await?;
+    }
+    operator.run(&["backup", &file]).await?;
+    hub.fleet.kill(1)?;
+    hub.fleet.erase(1)?;
+    hub.roost(&["restore", &file, "--config", &config]).await?;
+    hub.start(1..=1).await?;
+
+    assert!(
+        operator
+            .run(&["job", "show", "open"])
+            .await?
+            .contains("paused")
+    );
+    let records = operator.run(&["job", "devices", "done"]).await?;
+    assert_eq!(records.matches("completed").count(), 8, "{records}");
+    until("the configuration", PATIENCE, async || {
+        let explained = operator
+            .run(&["configuration", "explain", "lamp-1"])
+            .await?;
+        anyhow::ensure!(explained.contains("properties.desired.b"), "{explained}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_device_comes_back_alone() -> anyhow::Result<()> {
     let hub = Hub::new("one-device", 1).await?;
     let (file, operator, owner) = (

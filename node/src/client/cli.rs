@@ -8,6 +8,7 @@ mod ca;
 mod cluster;
 mod completions;
 mod config;
+mod configuration;
 mod dev;
 mod device;
 mod endpoint;
@@ -18,6 +19,7 @@ mod hub;
 mod identity;
 mod import;
 mod input;
+mod job;
 mod manual;
 mod method;
 mod monitor_events;
@@ -81,6 +83,8 @@ enum Command {
     Method(method::MethodArgs),
     Twin(twin::TwinArgs),
     Query(query::QueryArgs),
+    Job(job::JobArgs),
+    Configuration(configuration::ConfigurationArgs),
     Tunnel(tunnel::TunnelArgs),
     Agent(agent::AgentArgs),
     Route(route::RouteArgs),
@@ -129,6 +133,8 @@ impl Cli {
             Command::Method(args) => block_on(args.execute()),
             Command::Twin(args) => block_on(args.execute()),
             Command::Query(args) => block_on(args.execute()),
+            Command::Job(args) => block_on(args.execute()),
+            Command::Configuration(args) => block_on(args.execute()),
             Command::Tunnel(args) => block_on(args.execute()),
             Command::Agent(args) => block_on(args.execute()),
             Command::Route(args) => block_on(args.execute()),

@@ -12,6 +12,7 @@ mod error;
 mod failure;
 mod files;
 mod hubs;
+mod jobs;
 mod message;
 mod routing;
 mod sse;

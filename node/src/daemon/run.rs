@@ -64,16 +64,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     // All keys will be in the node's files, and the folder may have been made by somebody else.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let instance = Instance::claim(&config.storage.dir).await?;
-    // Two nodes with one folder of files would count as two replicas, and free each other's bytes.
-    let _files_instance = match config
-        .files
-        .dir
-        .as_ref()
-        .filter(|dir| **dir != config.storage.dir)
-    {
-        Some(dir) => Some(Instance::claim(dir).await?),
-        None => None,
-    };
+    let _files_instance = claim_files(&config).await?;
     let files = FileLimit::raise();
     let recorder = telemetry::start_metrics()?;
     metrics::describe();
@@ -142,6 +133,14 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     outcome
 }
 
+/// Two nodes with one folder of files would count as two replicas, and free each other's bytes.
+async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>> {
+    Ok(match &config.files.dir {
+        Some(dir) if *dir != config.storage.dir => Some(Instance::claim(dir).await?),
+        _ => None,
+    })
+}
+
 async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
     let policies = match &config.hub.policies_file {
         // A node that joins a cluster needs none, so it does not matter whether the file is there.
@@ -184,6 +183,8 @@ fn listen(
         Some(storage.clone()),
     );
     sinks.attach(&hubs);
+    let transfer_jobs = roost_http::run_transfer_jobs(hubs.clone());
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(transfer_jobs));
     let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
         .within(files.budget())
         .behind(config.proxy.clone())

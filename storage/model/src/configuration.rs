@@ -19,10 +19,11 @@ use crate::limits::{
 };
 
 /// The kinds of events that a hub can emit about its devices.
-const EMITTED_SOURCES: [MessageSource; 4] = [
+const EMITTED_SOURCES: [MessageSource; 5] = [
     MessageSource::TwinChange,
     MessageSource::DeviceLifecycle,
     MessageSource::DeviceConnectionState,
+    MessageSource::DeviceJobLifecycle,
     MessageSource::DeviceStream,
 ];
 

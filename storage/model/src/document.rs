@@ -6,7 +6,9 @@
 //! A new kind is a type that implements [`Document`], and a line in the table at the end of this file.
 
 mod ceilings;
+mod device_configuration;
 mod files;
+mod jobs;
 mod section;
 mod tunnels;
 
@@ -16,7 +18,12 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 
 pub use self::ceilings::Ceilings;
+pub use self::device_configuration::{
+    AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
+    DeviceConfiguration, Layer, Layering, PathOwner,
+};
 pub use self::files::FileStoreSettings;
+pub use self::jobs::JobSettings;
 pub use self::section::SettingsSection;
 pub use self::tunnels::TunnelSettings;
 use crate::codec::{self, CodecError, Version};
@@ -141,4 +148,7 @@ kinds! {
     Ceilings "ceilings" since Level::DOCUMENTS;
     FileStoreSettings "settings of files" since Level::DOCUMENTS;
     TunnelSettings "tunnel settings" since Level::DOCUMENTS;
+    JobSettings "settings of jobs" since Level::DOCUMENTS;
+    DeviceConfiguration "the configuration" since Level::DOCUMENTS;
+    ConfigurationRemovals "deleted configurations" since Level::DOCUMENTS;
 }

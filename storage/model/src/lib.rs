@@ -15,6 +15,7 @@
 //! | [`permission`], [`policy`] | shared access policies |
 //! | [`queue`] | cloud-to-device messages: their life, dead letters and feedback |
 //! | [`mod@file`] | uploads, files and their notifications |
+//! | [`job`] | jobs, rollouts, and the records of their targets |
 //! | [`x509`], [`grant`] | client certificates, the authorities behind them, and a session's authorization |
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
@@ -45,6 +46,7 @@ pub mod file;
 pub mod grant;
 pub mod id;
 pub mod identity;
+pub mod job;
 pub mod key;
 pub mod level;
 pub mod limits;

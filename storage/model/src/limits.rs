@@ -197,6 +197,15 @@ pub const MAX_SET_ASIDE: usize = 50;
 /// The reason for which an endpoint has failed or refused a message; more is cut off.
 pub const MAX_FAILURE_REASON_CHARS: usize = 400;
 
+/// Ids that a job lists as its targets.
+pub const MAX_JOB_DEVICE_IDS: usize = 10_000;
+/// Bytes of a method's answer that a job's record keeps.
+pub const MAX_JOB_ANSWER_BYTES: usize = 4096;
+/// Files to which one job hands out links.
+pub const MAX_JOB_FILES: usize = 16;
+/// Custom metrics of one configuration. Source: "IoT Hub automatic device and module management".
+pub const MAX_CONFIGURATION_METRICS: usize = 5;
+
 /// Characters of a file's name, with the id of its device. Source: Azure Storage, "Naming and referencing blobs".
 pub const MAX_FILE_NAME_CHARS: usize = 1024;
 /// Bytes of a file's content type, encoding and metadata together.

@@ -8,9 +8,9 @@ use roost_model::{CodecError, Level, Timestamp, codec};
 use crate::hub_events::HubEvents;
 use crate::op::{
     self, AnnounceStream, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint,
-    DeleteIdentity, DeleteLane, Detach, FileCommand, PutIdentity, QueueCommand, RegenerateKeys,
-    Renew, ReportTwin, SaveLane, SaveLaneDeadLetters, SetCheckpoint, Subscribe, TrimEvents,
-    UpdateIdentity, UpdateTwin,
+    DeleteIdentity, DeleteLane, Detach, FileCommand, JobCommand, PutIdentity, QueueCommand,
+    RegenerateKeys, Renew, ReportTwin, SaveLane, SaveLaneDeadLetters, SetCheckpoint, Subscribe,
+    TrimEvents, UpdateIdentity, UpdateTwin,
 };
 
 /// One entry's commands, and the moment at which the leader proposed them.
@@ -71,6 +71,8 @@ pub enum Command {
     FileCommand(Box<FileCommand>),
     /// Stores the event that a device stream has begun or ended.
     AnnounceStream(Box<AnnounceStream>),
+    /// Changes jobs, their targets, or the twins that configurations match.
+    JobCommand(Box<JobCommand>),
 }
 
 impl Envelope {
@@ -134,9 +136,10 @@ impl Command {
             | Self::BuildIndex(_)
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
-            Self::SaveLaneDeadLetters(_) | Self::FileCommand(_) | Self::AnnounceStream(_) => {
-                Level::DOCUMENTS
-            }
+            Self::SaveLaneDeadLetters(_)
+            | Self::FileCommand(_)
+            | Self::AnnounceStream(_)
+            | Self::JobCommand(_) => Level::DOCUMENTS,
         }
     }
 
@@ -153,6 +156,7 @@ impl Command {
                 Self::SaveLane(op) => op.size_hint(),
                 Self::SaveLaneDeadLetters(op) => op.size_hint(),
                 Self::FileCommand(op) => op.size_hint(),
+                Self::JobCommand(op) => op.size_hint(),
                 Self::ReportTwin(op) => op.patch.encoded_len(),
                 Self::Queue(QueueCommand::Enqueue(op)) => op.content_len(),
                 _ => 0,
@@ -192,6 +196,7 @@ from_operation! {
     DeleteLane,
     FileCommand in Box,
     AnnounceStream in Box,
+    JobCommand in Box,
 }
 
 macro_rules! from_queue_operation {

@@ -1,10 +1,12 @@
 //! The state that operations work on while entries are applied.
 
 mod announcements;
+mod configurations;
 mod events;
 mod feedback;
 mod identities;
 mod indexes;
+mod jobs;
 pub(crate) mod queue;
 mod twins;
 
@@ -12,8 +14,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use roost_model::{SequenceNumber, Timestamp};
+use roost_model::{Identity, SequenceNumber, Timestamp};
 
+use crate::change_feed::Change;
 use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
 use crate::hub_events::HubEvents;
@@ -41,6 +44,8 @@ pub(crate) struct Context<'a> {
     pub(crate) catalog: Arc<Catalog>,
     /// Changes of desired properties for subscribed devices.
     pub(crate) desired_changes: Vec<BufferedChange>,
+    /// For the open change feeds.
+    pub(crate) changes: Vec<(Identity, Change)>,
     cadence: Cadence,
     /// First events of the batches, and marks, that this apply writes: the store does not show
     /// them yet. Ascending.
@@ -77,12 +82,23 @@ impl<'a> Context<'a> {
             tally: Tally::default(),
             catalog,
             desired_changes: Vec::new(),
+            changes: Vec::new(),
             cadence,
             new_batches: Vec::new(),
             new_marks: Vec::new(),
             announced: BytesMut::new(),
             announced_count: 0,
         }
+    }
+
+    /// Notes that conditions on an identity's twin may have another result now.
+    pub(crate) fn note_change(&mut self, identity: &Identity) {
+        self.changes.push((identity.clone(), Change::Document));
+    }
+
+    /// Notes that an identity has connected or subscribed.
+    pub(crate) fn note_session(&mut self, identity: &Identity) {
+        self.changes.push((identity.clone(), Change::Session));
     }
 }
 

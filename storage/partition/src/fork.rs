@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
+use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
 use roost_model::{BatchHeader, DetachReason, ETag, PartitionId, SequenceNumber, Timestamp, Twin};
 
 use crate::error::PartitionError;
@@ -25,7 +26,9 @@ use crate::table::lane::{self, StoredLane};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
-use crate::table::{self, EVENT, IDENTITY, INDEX, PARTITION, SESSION, TWIN, event, membership};
+use crate::table::{
+    self, EVENT, IDENTITY, INDEX, PARTITION, SESSION, TWIN, event, job, membership,
+};
 
 /// When all floors were zero: 2025-01-01.
 const ORIGIN: Timestamp = Timestamp::from_secs(1_735_689_600);
@@ -94,6 +97,7 @@ pub fn fork_in_term(
     let mut batch = Batch::default();
     let next = SequenceNumber(raise(row.next.get(), at));
     carry_lanes_over(&rows, &row, next, at, &mut batch)?;
+    pause_jobs(&rows, at, &mut batch)?;
     skip_event_numbers(&rows, &mut row, next, &mut batch);
     for counter in [&mut row.last_etag.0, &mut row.last_epoch.0] {
         *counter = raise(*counter, at);
@@ -174,6 +178,44 @@ fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError>
         let mut batch = Batch::default();
         batch.put(TWIN, &rows.prefix.key(&tail), &raised);
         rows.store.write(batch)?;
+    }
+    Ok(())
+}
+
+/// The old cluster may have gone on with a job, and a copy may be a trial: nothing starts until somebody resumes it.
+/// Import and export jobs fail. Shares follow the next directive, whatever its revision.
+fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), PartitionError> {
+    // The copy of the hub's settings may be older than that of the partition.
+    batch.delete(PARTITION, &rows.prefix.key(&job::Kind::Revision.tail(&[])));
+    let scan = |kind: job::Kind| rows.scan(PARTITION, &kind.all().start, &kind.all().end);
+    let mut put =
+        |tail: &[u8], value: Vec<u8>| batch.put(PARTITION, &rows.prefix.key(tail), &value);
+    for row in scan(job::Kind::Job) {
+        let (tail, value) = row?;
+        let mut one: Job = job::decode(&value)?;
+        // A job that is ending cannot be paused, and goes on ending.
+        let _ = one.pause("the hub was restored or rescued");
+        one.revision = raise(one.revision, at);
+        put(&tail, job::encode(&one));
+    }
+    for row in scan(job::Kind::Share) {
+        let (tail, value) = row?;
+        let mut share: JobShare = job::decode(&value)?;
+        share.directive.revision = 0;
+        if share.directive.mode == ShareMode::Run {
+            share.directive.mode = ShareMode::Hold;
+        }
+        put(&tail, job::encode(&share));
+    }
+    for row in scan(job::Kind::Transfer) {
+        let (tail, value) = row?;
+        let mut one: TransferJob = job::decode(&value)?;
+        if !one.has_ended() {
+            one.end(TransferStatus::Failed, at);
+            one.failure_reason =
+                Some("the hub was restored or rescued before the job had ended".to_owned());
+            put(&tail, job::encode(&one));
+        }
     }
     Ok(())
 }

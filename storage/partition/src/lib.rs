@@ -25,6 +25,7 @@
 //! purged.
 
 mod backup;
+mod change_feed;
 mod chunk;
 mod command;
 mod context;
@@ -67,6 +68,7 @@ mod will;
 mod tests;
 
 pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup};
+pub use change_feed::ChangeFeed;
 pub use command::{Command, Envelope};
 pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
@@ -77,27 +79,29 @@ pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
 pub use op::{
-    AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex, CommitFile,
-    CreateIdentity, DeleteCheckpoint, DeleteDeadLetters, DeleteFile, DeleteIdentity, DeleteLane,
-    Deleted, Detach, Detached, EdgeKeys, EnqueueMessage, Enqueued, ExpireUploads, FileCommand,
-    FileOutcome, FinishUpload, Hold, ImportedTwin, IndexStep, LockFeedback, LockFileNotification,
-    LockMessages, Locked, MarkFileCopied, NewIdentity, NotificationLimits, PurgeQueue, Purged,
-    PutIdentity, PutMode, QueueCommand, QueueOutcome, RegenerateKeys, RegistryLimits, Renew,
-    Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint,
-    SettleFeedback, SettleFileNotification, SettleMessage, StartUpload, Subscribe, Subscribed,
-    SweepQueues, Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
-    WhichKey,
+    AddTargets, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
+    CatalogCommand, CommitFile, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters, DeleteFile,
+    DeleteIdentity, DeleteLane, Deleted, Detach, Detached, DirectShare, DropShare, EdgeKeys,
+    EnqueueMessage, Enqueued, ExpireUploads, FileCommand, FileOutcome, FinishUpload, Hold,
+    ImportedTwin, IndexStep, JobCommand, JobOutcome, JobRequest, LockFeedback,
+    LockFileNotification, LockMessages, Locked, MarkFileCopied, NewIdentity, NotificationLimits,
+    PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome, ReconcileTwins,
+    ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, ResubmitDeadLetter,
+    SaveLane, SaveLaneDeadLetters, SetCheckpoint, SettleFeedback, SettleFileNotification,
+    SettleMessage, StartUpload, StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept,
+    TargetStep, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;
 pub use position::{Applied, Payload, Position};
 pub use query::{
     GroupRow, QueryFailure, QueryPart, QueryPlan, QueryRow, QueryRun, QuerySlice, SortPlace,
+    TwinRow,
 };
 pub use queue_limits::QueueLimits;
 pub use reader::{
     DeadLetterView, EventBounds, FileMarks, QueueStatistics, Reader, RegistryRow, RegistryView,
-    Statistics, WaitingMessage,
+    Statistics, TargetPage, WaitingMessage,
 };
 pub use rejection::{AppendRejection, Rejection};
 #[expect(deprecated, reason = "released names stay available")]

@@ -14,6 +14,7 @@ mod detach;
 mod edge;
 mod file;
 mod imported_twin;
+mod job;
 mod put_identity;
 mod queue;
 mod regenerate_keys;
@@ -42,6 +43,10 @@ pub use file::{
     LockFileNotification, MarkFileCopied, NotificationLimits, SettleFileNotification, StartUpload,
 };
 pub use imported_twin::ImportedTwin;
+pub use job::{
+    AddTargets, CatalogCommand, DirectShare, DropShare, JobCommand, JobOutcome, JobRequest,
+    ReconcileTwins, ReconciledTwin, StepAction, StepTargets, TargetStep,
+};
 pub(crate) use put_identity::IdentityPut;
 pub use put_identity::{PutIdentity, PutMode};
 pub use queue::{

@@ -3,8 +3,8 @@
 use roost_model::IdentityRecord;
 
 use crate::op::{
-    Appended, Attached, Deleted, Detached, FileOutcome, IndexStep, QueueOutcome, Renewed,
-    Subscribed, Trimmed, TwinUpdated, Updated,
+    Appended, Attached, Deleted, Detached, FileOutcome, IndexStep, JobOutcome, QueueOutcome,
+    Renewed, Subscribed, Trimmed, TwinUpdated, Updated,
 };
 use crate::rejection::Rejection;
 use crate::table::checkpoint::Checkpoint;
@@ -50,6 +50,8 @@ pub enum Outcome {
     LaneSaved,
     /// Of `FileCommand`.
     File(FileOutcome),
+    /// Of `JobCommand`.
+    Job(JobOutcome),
     /// Of `AnnounceStream`.
     Announced,
     /// The command was refused and changed nothing.

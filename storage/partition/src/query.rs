@@ -19,9 +19,11 @@ mod plan;
 mod render;
 mod row;
 mod sink;
+mod twin_row;
 
 pub use answer::{GroupRow, QueryFailure, QueryPart, QueryRow, QueryRun, QuerySlice, SortPlace};
 pub use plan::QueryPlan;
+pub use twin_row::TwinRow;
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;
@@ -46,6 +48,8 @@ pub(crate) struct RowSource<'a> {
     view: &'a View,
     prefix: Prefix,
     sessions: &'a RwLock<Sessions>,
+    /// Whether the rows are the records of jobs, not twins.
+    has_records: bool,
     /// The first error from reading a row's facts.
     first_error: RefCell<Option<PartitionError>>,
 }
@@ -97,6 +101,7 @@ impl Reader {
         let count = match program.source {
             Source::Devices => row.devices,
             Source::Modules => row.modules,
+            Source::Jobs => return None,
         };
         let group = GroupRow {
             keys: Vec::new(),
@@ -126,6 +131,7 @@ fn run_slice(
         view: &view,
         prefix: rows.prefix,
         sessions,
+        has_records: program.source == Source::Jobs,
         first_error: RefCell::default(),
     };
     let catalog = Catalog::read_at(&view, rows.prefix)?;
@@ -173,7 +179,7 @@ fn evaluate_candidate(
     sink: &mut Sink<'_>,
 ) -> Result<ControlFlow<()>, QueryFailure> {
     let row = Row::new(source, candidate)?;
-    if row.is_module() != (program.source == Source::Modules) {
+    if !source.has_records && row.is_module() != (program.source == Source::Modules) {
         return Ok(ControlFlow::Continue(()));
     }
     let kept = program.keeps(&|slot| row.value(program.lookup(*slot)));

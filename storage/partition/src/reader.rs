@@ -10,6 +10,7 @@ mod feedback;
 mod files;
 mod identities;
 mod imports;
+mod jobs;
 mod lanes;
 mod queues;
 mod registry_view;
@@ -19,6 +20,7 @@ mod twins;
 pub use events::EventBounds;
 pub use files::FileMarks;
 pub use identities::Statistics;
+pub use jobs::TargetPage;
 pub use queues::{DeadLetterView, QueueStatistics, WaitingMessage};
 pub use registry_view::{RegistryRow, RegistryView};
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
 
+use crate::change_feed::ChangeFeeds;
 use crate::desired_change_buffer::DesiredChangeBuffer;
 use crate::index_waiters::IndexWaiters;
 use crate::sessions::Sessions;
@@ -20,6 +21,7 @@ pub(crate) struct Shared {
     pub(crate) published: RwLock<Published>,
     pub(crate) sessions: RwLock<Sessions>,
     pub(crate) desired_changes: RwLock<DesiredChangeBuffer>,
+    pub(crate) change_feeds: ChangeFeeds,
     pub(crate) index_waiters: IndexWaiters,
     exports: AtomicUsize,
     /// Bytes of trimmed events of which files have been freed.
@@ -45,6 +47,7 @@ impl Shared {
             published: RwLock::new(published),
             sessions: RwLock::new(sessions),
             desired_changes: RwLock::default(),
+            change_feeds: ChangeFeeds::default(),
             index_waiters: IndexWaiters::default(),
             exports: AtomicUsize::new(0),
             reclaimed: AtomicU64::new(published.row.trimmed_bytes),

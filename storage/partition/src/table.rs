@@ -10,6 +10,7 @@
 //!                 3, lane u64 BE                StoredLane
 //!                 4, lane, sequence, u64 BE     SetAside: a dead letter of a route
 //!                 5, see [`mod@file`]           uploads, files, file notifications
+//!                 6, see [`job`]                jobs, their records, applied configurations
 //!  0  partition   (no copy, no tail)            pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
@@ -34,6 +35,7 @@ pub(crate) mod event;
 pub(crate) mod feedback;
 pub(crate) mod file;
 pub(crate) mod identity;
+pub(crate) mod job;
 pub(crate) mod lane;
 pub(crate) mod mark;
 pub(crate) mod membership;

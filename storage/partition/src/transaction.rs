@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use roost_engine::{Batch, TableId};
@@ -16,6 +17,8 @@ pub(crate) struct Transaction<'a> {
     rows: &'a Rows,
     batch: Batch,
     written: BTreeMap<(usize, Vec<u8>), Option<Bytes>>,
+    /// The ranges that [`Transaction::delete_range`] has emptied.
+    cleared: Vec<(TableId, Range<Vec<u8>>)>,
 }
 
 impl<'a> Transaction<'a> {
@@ -24,6 +27,7 @@ impl<'a> Transaction<'a> {
             rows,
             batch: Batch::default(),
             written: BTreeMap::new(),
+            cleared: Vec::new(),
         }
     }
 
@@ -39,6 +43,7 @@ impl<'a> Transaction<'a> {
     pub(crate) fn get(&self, table: TableId, tail: &[u8]) -> Result<Option<Bytes>, PartitionError> {
         match self.written.get(&(table.0, tail.to_vec())) {
             Some(value) => Ok(value.clone()),
+            None if self.is_cleared(table, tail) => Ok(None),
             None => Ok(self.rows.get(table, tail)?),
         }
     }
@@ -130,6 +135,19 @@ impl<'a> Transaction<'a> {
     pub(crate) fn delete(&mut self, table: TableId, tail: &[u8]) {
         self.delete_unread(table, tail);
         self.written.insert((table.0, tail.to_vec()), None);
+    }
+
+    /// Deletes a range whose rows commands read back with [`Transaction::get`], and never scan.
+    pub(crate) fn delete_range(&mut self, table: TableId, range: Range<Vec<u8>>) {
+        self.delete_range_unread(table, &range.start, &range.end);
+        self.written
+            .retain(|(own, tail), _| *own != table.0 || !range.contains(tail));
+        self.cleared.push((table, range));
+    }
+
+    fn is_cleared(&self, table: TableId, tail: &[u8]) -> bool {
+        let mut ranges = self.cleared.iter().filter(|(own, _)| *own == table);
+        ranges.any(|(_, range)| *range.start <= *tail && *tail < *range.end)
     }
 
     pub(crate) fn put_unread(&mut self, table: TableId, tail: &[u8], value: &[u8]) {

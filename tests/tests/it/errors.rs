@@ -23,8 +23,6 @@ enum Fate {
 }
 use Fate::{Inside, Never, Told, Unbuilt};
 
-const JOBS: Fate = Unbuilt("jobs");
-const CONFIGURATIONS: Fate = Unbuilt("automatic device management");
 const THROTTLES: Fate = Unbuilt("throttles");
 
 fn fate(code: ErrorCode) -> Fate {
@@ -61,7 +59,7 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::JobQuotaExceeded
         | ErrorCode::JobNotFound
         | ErrorCode::JobAlreadyExists
-        | ErrorCode::ThrottlingMaxActiveJobCountExceeded => JOBS,
+        | ErrorCode::ThrottlingMaxActiveJobCountExceeded => Told("it/jobs/refused.rs"),
         ErrorCode::DeviceMaximumQueueDepthExceeded => Told("it/limits/queues.rs"),
         ErrorCode::IotHubMaxCbsTokenExceeded => Told("it/limits/timeouts.rs"),
         ErrorCode::InvalidMessageExpiryTime => Told("it/c2d/limits.rs"),
@@ -76,7 +74,9 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::DeviceConnectionClosedRemotely => {
             Never("a method whose device goes away meanwhile is 504101: it may have been done")
         }
-        ErrorCode::ConfigurationNotFound | ErrorCode::ConfigurationAlreadyExists => CONFIGURATIONS,
+        ErrorCode::ConfigurationNotFound | ErrorCode::ConfigurationAlreadyExists => {
+            Told("it/jobs/refused.rs")
+        }
         ErrorCode::GenericConflict => Told("it/hubs/commands.rs"),
         ErrorCode::DeviceAlreadyExists => Told("it/http/refused.rs"),
         ErrorCode::LinkCreationConflict => Told("it/errors/links.rs"),

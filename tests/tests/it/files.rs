@@ -3,6 +3,7 @@
 mod back_end;
 mod clients;
 mod limits;
+mod object_store;
 mod refused;
 mod sdk;
 

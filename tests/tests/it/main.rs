@@ -17,6 +17,7 @@ mod fixture;
 mod house;
 mod http;
 mod hubs;
+mod jobs;
 mod limits;
 mod manual;
 mod mqtt;

@@ -386,6 +386,7 @@ impl OpenUpload {
         headers: FileHeaders,
         condition: FileCondition,
     ) -> Result<StoredFile, FileError> {
+        self.hub.check_replaceable(self.file()).await?;
         let settings = self.hub.file_settings();
         let limit = settings.max_total_size.bytes();
         let mut usage = self.hub.file_usage(false).await;

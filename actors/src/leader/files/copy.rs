@@ -12,7 +12,7 @@ use roost_model::file::{ObjectRef, StoredFile};
 use roost_model::routing::{Failure, FailureKind};
 use roost_partition::{FileCommand, MarkFileCopied};
 
-use super::{metrics, read};
+use super::metrics;
 use crate::leader::Leadership;
 use crate::node::files::notification_limits;
 use crate::node::sink::ObjectStore;
@@ -71,9 +71,7 @@ async fn next_page(
     if waiting == 0 {
         return Vec::new();
     }
-    let page = read(leadership, move |reader| {
-        reader.uncopied_files_after(after, PAGE_FILES)
-    });
+    let page = leadership.read(move |reader| reader.uncopied_files_after(after, PAGE_FILES));
     page.await.unwrap_or_default()
 }
 

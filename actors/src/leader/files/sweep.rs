@@ -6,10 +6,13 @@ use roost_model::file::{FileCondition, FileTotals};
 use roost_model::{ETag, Timestamp};
 use roost_partition::{DeleteFile, ExpireUploads, FileCommand, FileMarks};
 
-use super::{metrics, read};
+use super::metrics;
+use crate::ask;
 use crate::leader::Leadership;
 use crate::node::files::FileMetrics;
+use crate::node::jobs::CATALOG;
 use crate::wire::error::{Refused, damaged};
+use crate::wire::jobs::ListJobFiles;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Sweeps overlap by this time, because clocks may be set back a little.
@@ -78,12 +81,13 @@ async fn expire_uploads(
 ) -> Result<(), Refused> {
     loop {
         let (from, now) = (*cursor, leadership.now());
-        let (uploads, has_spent) = read(leadership, move |reader| {
-            let has_spent =
-                reader.has_file_notification(|one| one.is_spent(now, max_deliveries))?;
-            Ok((reader.expired_uploads(from, now, BATCH)?, has_spent))
-        })
-        .await?;
+        let (uploads, has_spent) = leadership
+            .read(move |reader| {
+                let has_spent =
+                    reader.has_file_notification(|one| one.is_spent(now, max_deliveries))?;
+                Ok((reader.expired_uploads(from, now, BATCH)?, has_spent))
+            })
+            .await?;
         if uploads.is_empty() && !has_spent {
             *cursor = now.saturating_sub(CLOCK_OVERLAP);
             return Ok(());
@@ -102,9 +106,11 @@ async fn delete_older(
     before: Timestamp,
     cursor: &mut ETag,
 ) -> Result<(), Refused> {
+    let (mut after, mut is_contiguous) = (*cursor, true);
     loop {
-        let after = *cursor;
-        let mut old = read(leadership, move |reader| reader.files_after(after, BATCH)).await?;
+        let mut old = leadership
+            .read(move |reader| reader.files_after(after, BATCH))
+            .await?;
         old.truncate(
             old.iter()
                 .take_while(|file| file.modified_at < before)
@@ -113,6 +119,21 @@ async fn delete_older(
         let Some(last) = old.last().map(|file| file.etag) else {
             return Ok(());
         };
+        // The cursor stays before a file that an unfinished job needs.
+        let needed = ask::leader(
+            &leadership.context,
+            CATALOG,
+            ListJobFiles,
+            ask::NODE_DEADLINE,
+        )
+        .await?;
+        let count = old.len();
+        old.retain(|file| needed.iter().all(|(name, _)| *name != file.name));
+        after = last;
+        is_contiguous &= old.len() == count;
+        if old.is_empty() {
+            continue;
+        }
         let deletions = old.into_iter().map(|file| {
             FileCommand::Delete(DeleteFile {
                 name: file.name,
@@ -120,7 +141,9 @@ async fn delete_older(
             })
         });
         leadership.propose_many(deletions).await?;
-        *cursor = last;
+        if is_contiguous {
+            *cursor = last;
+        }
     }
 }
 

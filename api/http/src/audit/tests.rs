@@ -20,10 +20,17 @@ fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_th
             }
             _ if route.template.contains("/$test") => false,
             Access::RegistryWrite | Access::ModulesWrite | Access::Owner | Access::Operator => true,
-            Access::ServiceConnect if route.template.contains("/streams/") => true,
-            Access::ServiceConnect => ["/consumerGroups/{cg}", "/files/{path}"]
-                .iter()
-                .any(|end| route.template.ends_with(end)),
+            Access::ServiceConnect => {
+                let ends = [
+                    "/consumerGroups/{cg}",
+                    "/files/{path}",
+                    "/configurations/{id}",
+                ];
+                ends.iter().any(|end| route.template.ends_with(end))
+                    || route.template.contains("/streams/")
+                    || route.template.starts_with("/jobs/")
+            }
+            Access::RegistryRead => route.template == "/jobs/create",
             Access::File => route.method == Method::DELETE,
             _ => false,
         };

@@ -1,7 +1,7 @@
 //! The schema of `/admin/hub`.
 
 use roost_model::Limits;
-use roost_model::document::{FileStoreSettings, TunnelSettings};
+use roost_model::document::{FileStoreSettings, JobSettings, TunnelSettings};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -28,6 +28,8 @@ pub(crate) struct HubSchema {
     limits: (),
     #[schema(schema_with = section::<TunnelSettings>, required = false)]
     tunnels: (),
+    #[schema(schema_with = section::<JobSettings>, required = false)]
+    jobs: (),
     #[schema(schema_with = section::<FileStoreSettings>, required = false)]
     files: (),
 }

@@ -18,7 +18,7 @@ const HEAD_BYTES: usize = 4;
 
 /// Finds documents in bytes that come piece by piece.
 #[derive(Debug)]
-pub(super) struct Reader {
+pub(crate) struct Reader {
     encoding: Encoding,
     lines: Lines,
     /// The number of the last line that has ended.
@@ -28,13 +28,13 @@ pub(super) struct Reader {
 
 /// The content of one line.
 #[derive(Debug)]
-pub(super) struct Item {
-    pub(super) line: u64,
-    pub(super) content: Content,
+pub(crate) struct Item {
+    pub(crate) line: u64,
+    pub(crate) content: Content,
 }
 
 #[derive(Debug)]
-pub(super) enum Content {
+pub(crate) enum Content {
     /// Or the rest of a document that was told with an earlier line.
     Nothing,
     Document(String),
@@ -65,7 +65,7 @@ enum Form {
 
 impl Reader {
     /// For a text whose first line has this number.
-    pub(super) fn new(first_line: u64) -> Self {
+    pub(crate) fn new(first_line: u64) -> Self {
         Reader {
             encoding: Encoding::Unknown(Vec::new()),
             lines: Lines::default(),
@@ -75,13 +75,13 @@ impl Reader {
     }
 
     /// Consumes bytes, and returns the items that they complete.
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<Item> {
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<Item> {
         let decoded = self.encoding.decode(bytes);
         self.cut(decoded)
     }
 
     /// Returns the items behind the last line break.
-    pub(super) fn end(mut self) -> Vec<Item> {
+    pub(crate) fn end(mut self) -> Vec<Item> {
         let decoded = self.encoding.finish();
         let mut items = self.cut(decoded.map(Cow::Owned));
         if let Some(line) = self.lines.last() {

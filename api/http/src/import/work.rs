@@ -97,7 +97,7 @@ pub(super) async fn run(
 }
 
 /// Parses a line into its operation and the ids that it names.
-fn operation(
+pub(crate) fn operation(
     text: &str,
     limits: &Limits,
     has_twins: bool,

@@ -56,7 +56,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     answer(written)
 }
 
-/// Reads a file or a range of it, with its upload's token or with a policy.
+/// Reads a file or a range of it, with its upload's token or with a policy. A job's link `d/{token}` needs neither.
 #[utoipa::path(get, path = "/files/{path}", tag = "device", operation_id = "getBlob",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("sig" = Option<String>, Query, description = "The upload's token"),
@@ -135,6 +135,9 @@ fn operation<'a>(call: &'a Call, known: &[&str]) -> Result<Option<&'a str>, File
 }
 
 async fn read(call: &Call) -> Result<HttpResponse, FileFailure> {
+    if let Some(token) = files::link_token(&call.request, &call.params) {
+        return files::download_link(call, token).await;
+    }
     operation(call, &[])?;
     let file = match call.principal {
         Some(_) => files::find(call).await?,

@@ -38,7 +38,8 @@ struct RoutingSchema {
 )]
 pub(super) struct RouteSchema {
     name: String,
-    /// `DeviceMessages` (the default), `TwinChangeEvents`, `DeviceLifecycleEvents` or `DeviceConnectionStateEvents`.
+    /// `DeviceMessages` (the default), `TwinChangeEvents`, `DeviceLifecycleEvents`, `DeviceConnectionStateEvents` or
+    /// `DeviceJobLifecycleEvents`.
     source: Option<String>,
     /// Absent is true; docs/reference/conditions.md has the language.
     condition: Option<String>,

@@ -13,8 +13,8 @@ use crate::offload;
 use crate::respond::Answer;
 
 const MAX_ITEM_COUNT: &str = "x-ms-max-item-count";
-const CONTINUATION: HeaderName = HeaderName::from_static("x-ms-continuation");
-const ITEM_TYPE: HeaderName = HeaderName::from_static("x-ms-item-type");
+pub(super) const CONTINUATION: HeaderName = HeaderName::from_static("x-ms-continuation");
+pub(super) const ITEM_TYPE: HeaderName = HeaderName::from_static("x-ms-item-type");
 /// Roost's own.
 const PLAN: HeaderName = HeaderName::from_static("roost-query-plan");
 /// Rows are only copied, which takes so much less time than writing them.
@@ -69,7 +69,7 @@ fn item_type(twins: bool) -> &'static str {
 }
 
 /// How many rows a page may have. Asking for more than the hub allows is asking for that.
-fn page_size(headers: &HeaderMap, most: u32) -> Result<u32, ApiError> {
+pub(super) fn page_size(headers: &HeaderMap, most: u32) -> Result<u32, ApiError> {
     let Some(text) = text(headers, &HeaderName::from_static(MAX_ITEM_COUNT))? else {
         return Ok(DEFAULT_QUERY_PAGE.min(most));
     };
@@ -82,7 +82,7 @@ fn page_size(headers: &HeaderMap, most: u32) -> Result<u32, ApiError> {
 }
 
 /// A header's text; an empty one counts as absent, as some SDKs send it so.
-fn text(headers: &HeaderMap, name: &HeaderName) -> Result<Option<String>, ApiError> {
+pub(super) fn text(headers: &HeaderMap, name: &HeaderName) -> Result<Option<String>, ApiError> {
     let Some(value) = headers.get(name).filter(|value| !value.is_empty()) else {
         return Ok(None);
     };

@@ -75,6 +75,35 @@ impl ObjectStore for Bucket {
         })
     }
 
+    fn replace<'a>(
+        &'a self,
+        key: &'a str,
+        mut body: BoxStream<'static, io::Result<Bytes>>,
+    ) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let mut upload = self.store.upload(self.path(key)?.as_ref())?;
+            while let Some(bytes) = body.try_next().await.map_err(transient)? {
+                self.request(upload.write(&bytes)).await?;
+            }
+            self.request(upload.replace()).await
+        })
+    }
+
+    fn describe<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(u64, String), Failure>> {
+        Box::pin(self.request(async move {
+            let object = self
+                .store
+                .objects
+                .head(&self.path(key)?)
+                .await
+                .map_err(failure)?;
+            let version = object
+                .e_tag
+                .unwrap_or_else(|| object.last_modified.to_string());
+            Ok((object.size, version))
+        }))
+    }
+
     fn read<'a>(
         &'a self,
         key: &'a str,

@@ -113,6 +113,23 @@ impl Upload {
         Ok(true)
     }
 
+    /// Completes it, whether the name is taken or not. Only Azure's stores are asked to.
+    pub(super) async fn replace(&mut self) -> Result<(), Failure> {
+        let rest = std::mem::take(&mut self.buffer);
+        match &mut self.parts {
+            Some(parts) => {
+                if !rest.is_empty() {
+                    parts.put_part(rest.into()).await.map_err(failure)?;
+                }
+                parts.complete().await
+            }
+            None => self.store.put(&self.path, rest.into()).await,
+        }
+        .map_err(failure)?;
+        self.parts = None;
+        Ok(())
+    }
+
     /// None if the credentials cannot read.
     pub(super) async fn existing_begins_with(
         &mut self,

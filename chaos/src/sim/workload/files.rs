@@ -1,25 +1,18 @@
 //! A device that uploads files, replaces them and reads them back, and a back end that deletes some.
 
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::ensure;
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _, stream};
-use parking_lot::Mutex;
 use roost_actors::HubClient;
 use roost_actors::client::{FileBody, OpenUpload};
 use roost_files::{BlockId, ListEntry};
 use roost_model::file::{FileCondition, FileHeaders, FileName};
 
-use super::{Client, Device, Shared, Workload};
-use crate::sim::world::World;
+use super::{Client, Device, Shared};
 use crate::uploads::content;
 
-/// For a healed cluster to repair its replicas, and for every file to be read.
-const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
-const AUDIT_BACKOFF: Duration = Duration::from_millis(500);
 const NAMES_PER_CLIENT: u64 = 3;
 
 pub(super) async fn run(mut client: Client) {
@@ -104,7 +97,8 @@ async fn check(hub: &HubClient, shared: &Shared, name: &str) -> anyhow::Result<O
     Ok(shared.uploads.check(name, Some(&pieces.concat())))
 }
 
-async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
+/// The files that are not what was acknowledged. Fails until every replica has all of them.
+pub(super) async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
     let incomplete = hub.file_status().await?.incomplete;
     ensure!(incomplete.is_empty(), "replicas lack files: {incomplete:?}");
     let mut breaches = shared.file_breaches.lock().clone();
@@ -112,29 +106,4 @@ async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> 
         breaches.extend(check(hub, shared, &name).await?);
     }
     Ok(breaches)
-}
-
-impl Workload {
-    /// The breaches of the promise that an acknowledged file is kept, byte for byte, and comes to every replica.
-    pub(in crate::sim) fn audit_files(&self, world: &mut World) -> anyhow::Result<Vec<String>> {
-        let mut nodes = world.nodes.values();
-        let node = nodes.find(|node| world.stays(node.id()) && !node.is_ending());
-        let services = node.and_then(|node| node.services_of(self.shared.hub));
-        let (Some(node), Some(services)) = (node, services) else {
-            return Ok(vec!["no node serves the hub's files".to_owned()]);
-        };
-        let last = Arc::new(Mutex::new(Err("no answer".to_owned())));
-        let (filled, shared) = (Arc::clone(&last), Arc::clone(&self.shared));
-        node.spawn(async move {
-            while filled.lock().is_err() {
-                let found = audit(&services.system.hub(), &shared).await;
-                *filled.lock() = found.map_err(|error| format!("{error:#}"));
-                tokio::time::sleep(AUDIT_BACKOFF).await;
-            }
-        });
-        world.run_until(AUDIT_TIMEOUT, |_| last.lock().is_ok())?;
-        let breaches = last.lock().clone().unwrap_or_else(|error| vec![error]);
-        let label = |what| format!("acknowledged files are kept: {what}");
-        Ok(breaches.into_iter().map(label).collect())
-    }
 }

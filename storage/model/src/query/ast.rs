@@ -85,6 +85,8 @@ pub enum Source {
     Devices,
     /// Twins of modules.
     Modules,
+    /// The records of jobs' targets.
+    Jobs,
 }
 
 /// One key of an order.
@@ -118,6 +120,7 @@ impl Source {
         match self {
             Self::Devices => "devices",
             Self::Modules => "devices.modules",
+            Self::Jobs => "devices.jobs",
         }
     }
 }

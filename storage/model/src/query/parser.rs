@@ -6,7 +6,7 @@ mod names;
 mod primary;
 mod select;
 
-use super::ast::{Query, Source};
+use super::ast::{Item, Path, Projection, Query, Select, Source};
 use super::error::QueryError;
 use super::lexer::{self, Kind, Token};
 use crate::limits::MAX_QUERY_CHARS;
@@ -60,6 +60,41 @@ impl Query {
         Ok((query, spelled))
     }
 
+    /// Reads the target condition of a job or configuration: what follows `WHERE`, or `*` for all. It is about twins of
+    /// `source`, unless it begins with `FROM devices.modules`.
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    pub(super) fn parse_condition(text: &str, source: Source) -> Result<Self, QueryError> {
+        let mut parser = Parser::new(text, false)?;
+        parser.source = source;
+        let mut has_filter = !parser.take_symbol("*");
+        if has_filter && parser.take_keyword("FROM") {
+            let at = parser.at();
+            parser.source = parser.source()?;
+            if parser.source == Source::Jobs {
+                return Err(parser.error(at, "expected devices or devices.modules"));
+            }
+            has_filter = parser.take_keyword("WHERE") && !parser.take_symbol("*");
+        }
+        let filter = has_filter.then(|| parser.expression()).transpose()?;
+        if !matches!(parser.kind(), Kind::End) {
+            return parser.expected("the end of the condition");
+        }
+        let id = Path::new(vec!["deviceId".to_owned()]).map(|path| Item {
+            projection: Projection::Path(path),
+            alias: None,
+        });
+        Ok(Query {
+            top: None,
+            select: Select::Items(id.into_iter().collect()),
+            source: parser.source,
+            filter: filter.map(|parsed| parsed.expr),
+            group_by: Vec::new(),
+            order_by: Vec::new(),
+        })
+    }
+
     /// Reads a query over documents with any names.
     #[cfg(test)]
     pub(super) fn parse_any_names(text: &str) -> Result<Self, QueryError> {
@@ -76,7 +111,7 @@ impl std::str::FromStr for Query {
 }
 
 /// Looks ahead to the collection: paths that stand before it may begin with its name.
-fn reads_modules(tokens: &[Token<'_>]) -> bool {
+fn source_ahead(tokens: &[Token<'_>]) -> Option<Source> {
     let is = |index: usize, kind: Kind<'_>| {
         tokens
             .get(index)
@@ -86,9 +121,15 @@ fn reads_modules(tokens: &[Token<'_>]) -> bool {
         Some(Kind::Word(word)) => word.eq_ignore_ascii_case(wanted),
         _ => false,
     };
-    (0..tokens.len())
-        .find(|&index| is_word(index, "FROM") && !(index > 0 && is(index - 1, Kind::Symbol("."))))
-        .is_some_and(|from| is(from + 2, Kind::Symbol(".")) && is_word(from + 3, "modules"))
+    let is_from =
+        |&index: &usize| is_word(index, "FROM") && !(index > 0 && is(index - 1, Kind::Symbol(".")));
+    let from = (0..tokens.len()).find(is_from)?;
+    let is_below = |name| is(from + 2, Kind::Symbol(".")) && is_word(from + 3, name);
+    Some(match () {
+        () if is_below("modules") => Source::Modules,
+        () if is_below("jobs") => Source::Jobs,
+        () => Source::Devices,
+    })
 }
 
 impl<'t> Parser<'t> {
@@ -98,11 +139,7 @@ impl<'t> Parser<'t> {
             return Err(QueryError::at(text, byte, message));
         }
         let tokens = lexer::tokens(text);
-        let source = if reads_modules(&tokens) {
-            Source::Modules
-        } else {
-            Source::Devices
-        };
+        let source = source_ahead(&tokens).unwrap_or(Source::Devices);
         Ok(Self {
             text,
             tokens,

@@ -118,6 +118,26 @@ impl Program {
         Some(devices)
     }
 
+    /// The jobs that records of the answer must belong to, ascending; `None` if the condition names none.
+    pub fn named_jobs(&self) -> Option<Vec<&str>> {
+        let is_job = |equality: &&Equality| matches!(self.lookup(equality.slot), Lookup::Record(names) if names == &["jobId"]);
+        let ids = self
+            .equalities
+            .iter()
+            .find(is_job)?
+            .values
+            .iter()
+            .filter_map(|value| match value {
+                Literal::Text(id) => Some(id.as_str()),
+                _ => None,
+            });
+        Some(
+            std::collections::BTreeSet::from_iter(ids)
+                .into_iter()
+                .collect(),
+        )
+    }
+
     /// Whether a twin that was never written can be in the answer: not if the condition looks at properties
     /// only and does not hold where there are none.
     pub fn may_keep_new_twins(&self) -> bool {

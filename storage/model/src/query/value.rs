@@ -130,6 +130,26 @@ impl<'v> From<ValueRef<'v>> for Value<'v> {
     }
 }
 
+impl<'v> From<&'v serde_json::Value> for Value<'v> {
+    fn from(value: &'v serde_json::Value) -> Self {
+        use serde_json::Value as Json;
+        match value {
+            Json::Null => Self::Null,
+            Json::Bool(value) => Self::Bool(*value),
+            Json::Number(number) => {
+                let whole = number.as_i64().map(Number::Int);
+                let number = whole.or_else(|| Number::from_f64(number.as_f64()?));
+                number.map_or(Self::Undefined, Self::Number)
+            }
+            Json::String(text) => Self::Text(Cow::Borrowed(text)),
+            Json::Array(list) => {
+                Self::List(Elements::Values(list.iter().map(Self::from).collect()))
+            }
+            Json::Object(_) => Self::Object,
+        }
+    }
+}
+
 // === impl Elements ===
 
 impl<'v> Elements<'v> {

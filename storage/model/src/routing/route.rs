@@ -40,6 +40,8 @@ pub enum RouteSource {
     TwinChangeEvents,
     DeviceLifecycleEvents,
     DeviceConnectionStateEvents,
+    /// Since [`Level::DOCUMENTS`](crate::Level::DOCUMENTS).
+    DeviceJobLifecycleEvents,
 }
 
 /// Adds an application property to the messages for some endpoints.
@@ -83,11 +85,12 @@ pub(super) fn names(list: &[String], endpoint: &str) -> bool {
 }
 
 impl RouteSource {
-    const ALL: [Self; 4] = [
+    const ALL: [Self; 5] = [
         Self::DeviceMessages,
         Self::TwinChangeEvents,
         Self::DeviceLifecycleEvents,
         Self::DeviceConnectionStateEvents,
+        Self::DeviceJobLifecycleEvents,
     ];
 
     pub fn events(self) -> MessageSource {
@@ -96,6 +99,7 @@ impl RouteSource {
             Self::TwinChangeEvents => MessageSource::TwinChange,
             Self::DeviceLifecycleEvents => MessageSource::DeviceLifecycle,
             Self::DeviceConnectionStateEvents => MessageSource::DeviceConnectionState,
+            Self::DeviceJobLifecycleEvents => MessageSource::DeviceJobLifecycle,
         }
     }
 }

@@ -111,6 +111,24 @@ impl TwinUpdate {
         self.tags.is_none() && self.desired.is_none() && self.reported.is_none()
     }
 
+    /// Checks that a twin has room for these patches.
+    ///
+    /// # Errors
+    /// As [`TwinUpdate::apply`].
+    pub fn check_merge(
+        twin: &TwinRef<'_>,
+        tags: Option<&Patch>,
+        desired: Option<&Patch>,
+        limits: TwinLimits,
+    ) -> Result<(), TwinUpdateError> {
+        let update = Self {
+            tags: tags.cloned().map(SectionChange::Merge),
+            desired: desired.cloned().map(SectionChange::Merge),
+            reported: None,
+        };
+        update.apply(twin, Timestamp::NEVER, limits).map(drop)
+    }
+
     /// The twin of a new identity. A section that is restored has the `$version` that it was exported with.
     ///
     /// # Errors

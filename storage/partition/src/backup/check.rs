@@ -10,7 +10,7 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::queue::{self, QueueHeader, RowKind};
 use crate::table::{
     CHECKPOINT, EVENT, FEEDBACK, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, checkpoint, event,
-    feedback, file, membership, queue_expiry, session,
+    feedback, file, job, membership, queue_expiry, session,
 };
 
 /// No counter in use comes near it, and none that is below can overflow.
@@ -27,6 +27,7 @@ pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), Par
             lane::decode_dead_letter(value).map(drop)
         }
         PARTITION if tail.first() == Some(&file::TAG) => file::check(tail, value, HIGHEST_COUNTER),
+        PARTITION if tail.first() == Some(&job::TAG) => job::check(tail, value),
         PARTITION => Mark::decode(tail, value).map(drop),
         SESSION => session::decode(value).map(drop),
         CHECKPOINT => checkpoint::decode(value).map(drop),

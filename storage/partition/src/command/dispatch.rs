@@ -43,6 +43,7 @@ impl Command {
             Self::SaveLaneDeadLetters(op) => op.apply(context).map(|()| Outcome::LaneSaved),
             Self::DeleteLane(op) => op.apply(context).map(|()| Outcome::LaneSaved),
             Self::FileCommand(op) => op.apply(context).map(Outcome::File),
+            Self::JobCommand(op) => op.apply(context).map(Outcome::Job),
             Self::AnnounceStream(op) => op.apply(context).map(|()| Outcome::Announced),
             Self::BuildIndex(op) => op.apply(context).map(Outcome::IndexStep),
         };

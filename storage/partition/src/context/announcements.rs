@@ -1,6 +1,7 @@
 //! Events that the hub stores about its devices, in the same write as the changes that they report.
 
 use roost_model::device_stream::StreamSummary;
+use roost_model::job::{JobId, TargetRecord, TargetState};
 use roost_model::twin::{ChangeNotice, TwinDocument};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, IdentityRecord,
@@ -126,6 +127,31 @@ impl Context<'_> {
             schema: "deviceStreamNotification",
         };
         self.announce(announcement, stream)
+    }
+
+    /// A job has ended for a target, with this record.
+    pub(crate) fn announce_job_record(
+        &mut self,
+        job: &JobId,
+        identity: &Identity,
+        record: &TargetRecord,
+    ) -> Result<(), PartitionError> {
+        let source = MessageSource::DeviceJobLifecycle;
+        if !self.hub.as_ref().is_some_and(|hub| hub.contains(source)) {
+            return Ok(());
+        }
+        let announcement = Announcement {
+            identity,
+            generation: record.generation,
+            source,
+            operation: match record.state {
+                TargetState::Completed => "deviceJobCompleted",
+                TargetState::Canceled => "deviceJobCanceled",
+                _ => "deviceJobFailed",
+            },
+            schema: "deviceJobLifecycleNotification",
+        };
+        self.announce(announcement, &record.to_json(job, identity))
     }
 
     /// Stores the hub's pending events as one batch. Called at the end of an entry, and

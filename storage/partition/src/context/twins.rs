@@ -25,6 +25,7 @@ impl Context<'_> {
             let key = identity_key(identity);
             self.reindex(&key, &twin.view())?;
             self.tx.put(TWIN, &key, bytes.clone());
+            self.note_change(identity);
         }
         Ok(())
     }

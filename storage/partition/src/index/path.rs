@@ -30,7 +30,9 @@ impl IndexPath {
             Lookup::Tags(names) => (Section::Tags, names),
             Lookup::Desired(names) => (Section::Desired, names),
             Lookup::Reported(names) => (Section::Reported, names),
-            Lookup::Field(_) | Lookup::Nothing => return None,
+            Lookup::Field(_) | Lookup::Configurations(_) | Lookup::Record(_) | Lookup::Nothing => {
+                return None;
+            }
         };
         let bytes: usize = names.iter().map(|name| name.len() + 1).sum();
         (lookup.is_property() && bytes <= MAX_INDEX_PATH_BYTES).then(|| Self {

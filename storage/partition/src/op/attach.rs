@@ -101,6 +101,7 @@ impl Attach {
         context
             .tx
             .put_unread(SESSION, &key, &table::session::encode(&state));
+        context.note_session(&self.identity);
         let replaced = context.sessions.write().insert(&key, state);
         let replaced = replaced.map(|old| old.ended(self.identity));
         Ok(Attached {

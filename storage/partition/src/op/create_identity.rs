@@ -82,6 +82,7 @@ impl CreateIdentity {
             context.row.disabled_devices += u64::from(!record.is_enabled());
         }
         context.put_identity(&record);
+        context.note_change(&record.identity);
         context.announce_lifecycle(&record, true, twin)?;
         if let Some(keys) = edge {
             keys.add_modules(&record, context)?;

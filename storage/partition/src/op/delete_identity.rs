@@ -62,5 +62,7 @@ pub(super) fn remove(
     context.announce_lifecycle(record, false, twin.view())?;
     context.tx.delete(IDENTITY, &identity_key(identity));
     context.delete_twin(identity)?;
+    context.put_configurations(identity, &[])?;
+    context.note_change(identity);
     context.drop_queue(identity)
 }

@@ -28,6 +28,7 @@ pub enum Subscribed {
 impl Subscribe {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Subscribed, Stop> {
         let key = identity_key(&self.identity);
+        context.note_session(&self.identity);
         let mut sessions = context.sessions.write();
         let Some(state) = sessions.subscribe(&key, self.epoch, self.channels) else {
             return Ok(Subscribed::NotCurrent);

@@ -84,6 +84,7 @@ impl UpdateIdentity {
             ended.extend(context.end_session_without_key(&mut record)?);
         }
         context.put_identity(&record);
+        context.note_change(&record.identity);
         match self.edge {
             Some(keys) => keys.add_modules(&record, context)?,
             None if before.iot_edge => ended.extend(edge::remove_modules(&record, context)?),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use roost_engine::Batch;
 
 use super::Partition;
+use crate::change_feed::Change;
 use crate::command::Envelope;
 use crate::context::Context;
 use crate::desired_change_buffer::BufferedChange;
@@ -16,6 +17,7 @@ use crate::read_view::ReadView;
 use crate::table::PARTITION;
 use crate::table::membership::{self, Membership};
 use crate::table::partition_row::{self, PartitionRow};
+use roost_model::Identity;
 
 /// The result of applying entries, before it is written.
 struct Prepared {
@@ -24,6 +26,7 @@ struct Prepared {
     catalog: Arc<Catalog>,
     batch: Batch,
     desired_changes: Vec<BufferedChange>,
+    changes: Vec<(Identity, Change)>,
     answers: Vec<Answer>,
 }
 
@@ -109,6 +112,7 @@ impl Partition {
             row,
             catalog: context.catalog,
             desired_changes: context.desired_changes,
+            changes: context.changes,
             membership: last_membership,
             batch,
             answers,
@@ -150,6 +154,7 @@ impl Partition {
             self.applied.membership = prepared.membership;
         }
         self.publish();
+        self.shared.change_feeds.publish(&prepared.changes);
         if appended {
             (self.settings.on_append)(self.row.next);
         }

@@ -8,7 +8,7 @@ use roost_engine::Cursor;
 use super::plan::{KeyRange, Plan, Way};
 use super::{QueryFailure, RowSource};
 use crate::index;
-use crate::table::{IDENTITY, INDEX, TWIN};
+use crate::table::{IDENTITY, INDEX, PARTITION, TWIN, job};
 
 /// Keys that are read from an index before the first row is looked at.
 const FIRST_BATCH: usize = 64;
@@ -37,6 +37,7 @@ pub(super) fn walk(
 ) -> Result<(), QueryFailure> {
     match &plan.way {
         Way::Index(prefixes) => indexed(source, prefixes, after, take),
+        Way::Records(ranges) => records(source, ranges, after, take),
         Way::Ranges {
             ranges,
             stored_twins,
@@ -63,6 +64,48 @@ pub(super) fn walk(
             Ok(())
         }
     }
+}
+
+/// A record is a candidate whose key is what follows its kind, and whose `twin` is its own row.
+fn records(
+    source: &RowSource<'_>,
+    ranges: &[std::ops::Range<Vec<u8>>],
+    after: Option<&[u8]>,
+    take: Take<'_>,
+) -> Result<(), QueryFailure> {
+    let next = after
+        .map(|after| job::Kind::Record.tail(&[after, &[0]].concat()))
+        .unwrap_or_default();
+    for range in ranges.iter().filter(|range| next < range.end) {
+        let (from, to) = (
+            source.prefix.key((&range.start).max(&next)),
+            source.prefix.key(&range.end),
+        );
+        let flow = source
+            .view
+            .walk(&[(PARTITION, &from, &to)], |mut cursors| {
+                let Some(rows) = cursors.first_mut() else {
+                    return Ok::<_, QueryFailure>(ControlFlow::Continue(()));
+                };
+                while let Some((key, record)) = rows.row() {
+                    let candidate = Candidate {
+                        key: source.prefix.tail(key).get(2..).unwrap_or_default(),
+                        twin: Some(record),
+                        identity: None,
+                    };
+                    if take(candidate).is_break() {
+                        return Ok(ControlFlow::Break(()));
+                    }
+                    rows.advance();
+                }
+                rows.check()?;
+                Ok(ControlFlow::Continue(()))
+            })?;
+        if flow.is_break() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn twins(

@@ -57,6 +57,8 @@ pub(super) enum Way {
     },
     /// Tails of index rows begin with one of these; identity keys follow.
     Index(Vec<Vec<u8>>),
+    /// Tails of the records of jobs, ascending and apart.
+    Records(Vec<std::ops::Range<Vec<u8>>>),
 }
 
 /// Keys that are looked at.
@@ -74,6 +76,9 @@ impl Plan {
         program: &Program,
         catalog: &Catalog,
     ) -> Result<Self, PartitionError> {
+        if program.source == Source::Jobs {
+            return Ok(Self::records(program));
+        }
         if let Some(ranges) = ids(program) {
             return Ok(Self {
                 name: QueryPlan::Ids,
@@ -112,6 +117,22 @@ impl Plan {
         Ok(best.map_or_else(|| Self::scan(program), |(_, plan)| plan))
     }
 
+    fn records(program: &Program) -> Self {
+        let kind = table::job::Kind::Record;
+        let (name, ranges) = match program.named_jobs() {
+            Some(ids) => (
+                QueryPlan::Ids,
+                ids.into_iter().map(|id| kind.targets_of(id)).collect(),
+            ),
+            None => (QueryPlan::Scan, vec![kind.all()]),
+        };
+        Self {
+            name,
+            way: Way::Records(ranges),
+            index: None,
+        }
+    }
+
     fn scan(program: &Program) -> Self {
         Self {
             name: QueryPlan::Scan,
@@ -147,7 +168,7 @@ fn ids(program: &Program) -> Option<Vec<KeyRange>> {
         let (first_module, behind) = table::identity::module_range(device);
         let (from, to) = match program.source {
             Source::Devices => (table::identity::device_key(device).to_vec(), first_module),
-            Source::Modules => (first_module, behind),
+            Source::Modules | Source::Jobs => (first_module, behind),
         };
         KeyRange { from, to: Some(to) }
     };

@@ -10,8 +10,11 @@ use super::answer::QueryFailure;
 use super::row::Row;
 use crate::error::PartitionError;
 
-/// The whole twin; `None` when the identity is gone.
+/// The whole twin or record; `None` when the identity is gone.
 pub(super) fn twin(row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
+    if row.is_record() {
+        return json(&row.json_at(&[])).map(Some);
+    }
     let Some(facts) = row.facts() else {
         return Ok(None);
     };
@@ -106,6 +109,9 @@ impl Serialize for ValueAt<'_> {
                 map.end()
             }
             Lookup::Field(field) => object(row, *field, serializer),
+            Lookup::Configurations(names) | Lookup::Record(names) => {
+                row.json_at(names).serialize(serializer)
+            }
             Lookup::Nothing => serializer.serialize_unit(),
         }
     }

@@ -3,15 +3,18 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
+use roost_model::document::AppliedConfiguration;
+use roost_model::job::TargetRecord;
 use roost_model::query::{Elements, Lookup, Number, RootField, SortValue, Value};
 use roost_model::twin::Metadata;
 use roost_model::{Authentication, TwinRef, TwinSection};
+use serde_json::{Value as Json, json};
 
 use super::RowSource;
 use super::candidates::Candidate;
 use super::facts::Facts;
 use crate::error::PartitionError;
-use crate::table;
+use crate::table::{self, PARTITION, job};
 
 pub(super) struct Row<'a> {
     pub(super) key: &'a [u8],
@@ -21,6 +24,8 @@ pub(super) struct Row<'a> {
     source: &'a RowSource<'a>,
     identity: Option<&'a [u8]>,
     facts: OnceCell<Option<Facts>>,
+    /// The record of a job, or else the twin's `configurations`.
+    json: OnceCell<Json>,
 }
 
 impl<'a> Row<'a> {
@@ -28,8 +33,16 @@ impl<'a> Row<'a> {
         source: &'a RowSource<'a>,
         candidate: &Candidate<'a>,
     ) -> Result<Self, PartitionError> {
-        let (device, module) = table::identity::split_key(candidate.key)?;
-        let twin = match candidate.twin {
+        let (mut key, mut twin, json) = (candidate.key, candidate.twin, OnceCell::new());
+        if let Some(record) = twin.take_if(|_| source.has_records) {
+            let id;
+            (id, key) = job::split_record_key(key)?;
+            let record: TargetRecord = job::decode(record)?;
+            let identity = table::identity::parse_key(key)?;
+            json.get_or_init(|| record.to_json(&id, &identity));
+        }
+        let (device, module) = table::identity::split_key(key)?;
+        let twin = match twin {
             None => TwinRef::NEW,
             Some(bytes) => {
                 TwinRef::parse(bytes).map_err(|error| PartitionError::row("twin", error))?
@@ -43,6 +56,7 @@ impl<'a> Row<'a> {
             source,
             identity: candidate.identity,
             facts: OnceCell::new(),
+            json,
         })
     }
 
@@ -80,8 +94,42 @@ impl<'a> Row<'a> {
             Lookup::Desired(names) => self.in_section(TwinSection::Desired, names),
             Lookup::Reported(names) => self.in_section(TwinSection::Reported, names),
             Lookup::Field(field) => self.field(*field).unwrap_or(Value::Undefined),
+            Lookup::Configurations(names) | Lookup::Record(names) => {
+                self.json_at(names).map_or(Value::Undefined, Value::from)
+            }
             Lookup::Nothing => Value::Undefined,
         }
+    }
+
+    /// Whether it is the record of a job.
+    pub(super) fn is_record(&self) -> bool {
+        self.source.has_records
+    }
+
+    /// The value at a path in a job's record, or in a twin's `configurations`.
+    pub(super) fn json_at(&self, names: &[String]) -> Option<&Json> {
+        let all = self.json.get_or_init(|| {
+            let statuses = self.configurations().into_iter();
+            Json::from_iter(statuses.map(|one| (one.id, json!({ "status": one.status }))))
+        });
+        names.iter().try_fold(all, |outer, name| outer.get(name))
+    }
+
+    /// The configurations that matched when the twin was last reconciled. An error is noted at the source.
+    pub(super) fn configurations(&self) -> Vec<AppliedConfiguration> {
+        let key = self.source.prefix.key(&job::Kind::Applied.tail(self.key));
+        let row = self
+            .source
+            .view
+            .get(PARTITION, &key)
+            .map_err(PartitionError::from);
+        let applied = row.and_then(|row| row.as_deref().map(job::decode).transpose());
+        applied
+            .unwrap_or_else(|error| {
+                self.source.first_error.borrow_mut().get_or_insert(error);
+                None
+            })
+            .unwrap_or_default()
     }
 
     /// Where the value stands in an order.

@@ -51,6 +51,25 @@ POST   /devices/{id}/messages/deadletters/{sequence}/resubmit          O S
 GET    /messages/serviceBound/feedback                                 O S
 DELETE /messages/serviceBound/feedback/{lock}                          O S
 POST   /messages/serviceBound/feedback/{lock}/abandon                  O S
+GET    /jobs/v2/query                                                  O S
+GET    /jobs/v2/{id}                                                   O S
+PUT    /jobs/v2/{id}                                                   O S
+POST   /jobs/v2/{id}/cancel                                            O S
+POST   /jobs/v2/{id}/pause                                             O S
+POST   /jobs/v2/{id}/resume                                            O S
+GET    /devices/{id}/jobs/{jobId}/files/{path}                         O P d e
+GET    /devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}           O P d e m
+POST   /jobs/create                                                    O R W
+GET    /jobs                                                           O R W
+GET    /jobs/{id}                                                      O R W
+DELETE /jobs/{id}                                                      O W
+GET    /configurations                                                 O S
+POST   /configurations/testQueries                                     O S
+GET    /configurations/{id}                                            O S
+PUT    /configurations/{id}                                            O S
+DELETE /configurations/{id}                                            O S
+GET    /twins/{id}/configurations                                      O S
+GET    /twins/{id}/modules/{mid}/configurations                        O S
 GET    /messages/events                                                O S
 GET    /messages/events/partitions/{p}                                 O S
 GET    /messages/events/consumerGroups/{cg}                            O S

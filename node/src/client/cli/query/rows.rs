@@ -12,12 +12,12 @@ const MAX_CELL: usize = 60;
 pub(super) fn table(query: &Query, rows: &[Value]) -> Table {
     let names = query.column_names();
     let columns: Vec<&str> = if names.is_empty() {
-        let identity = match query.source {
-            Source::Devices => &["deviceId"][..],
-            Source::Modules => &["deviceId", "moduleId"],
-        };
-        let rest = ["status", "connectionState", "version", "tags"];
-        identity.iter().copied().chain(rest).collect()
+        let twin = ["status", "connectionState", "version", "tags"];
+        match query.source {
+            Source::Devices => [&["deviceId"][..], &twin].concat(),
+            Source::Modules => [&["deviceId", "moduleId"][..], &twin].concat(),
+            Source::Jobs => vec!["jobId", "deviceId", "status", "attempts", "error"],
+        }
     } else {
         names.iter().map(String::as_str).collect()
     };

@@ -55,7 +55,7 @@ fn count(text: &str, wanted: impl Fn(u8) -> bool) -> usize {
     text.bytes().take_while(|byte| wanted(*byte)).count()
 }
 
-/// `'…'` or `"…"` with the escapes `\'`, `\"`, `\\` and `\uXXXX`.
+/// `'…'` or `"…"` with the escapes `\'`, `\"`, `\\` and `\uXXXX`. As in SQL, a doubled quote is one.
 pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), LexError> {
     let mut value = String::new();
     let mut at = 1;
@@ -63,6 +63,11 @@ pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), Le
         let Some(char) = text[at..].chars().next() else {
             return Err(LexError::at(0, "this text is never closed"));
         };
+        if char == quote && text[at + 1..].starts_with(quote) {
+            value.push(quote);
+            at += 2;
+            continue;
+        }
         if char == quote {
             return Ok((Kind::Text(value), at + 1));
         }

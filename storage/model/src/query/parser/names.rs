@@ -10,7 +10,24 @@ use super::super::program::RootField;
 use super::{Parsed, Parser, Spelling};
 use crate::nearest::{Reach, nearest};
 
-/// Names at the top that are no fields; a hub of this kind has no configurations, and says nothing of them.
+/// The names at the top of a job's record.
+const RECORD_FIELDS: &[&str] = &[
+    "deviceId",
+    "moduleId",
+    "jobId",
+    "jobType",
+    "status",
+    "createdDateTimeUtc",
+    "startTimeUtc",
+    "endTimeUtc",
+    "lastUpdatedDateTimeUtc",
+    "outcome",
+    "error",
+    "attempts",
+    "wave",
+];
+
+/// Names at the top of a twin that are no fields.
 const SECTIONS: [&str; 3] = ["tags", "properties", "configurations"];
 /// The name of the device id in the samples of the C# SDK.
 const ID: &str = "id";
@@ -77,6 +94,7 @@ impl Parser<'_> {
         let collections: &[&[&'static str]] = match self.source {
             Source::Devices => &[&["devices"]],
             Source::Modules => &[&["devices", "modules"], &["devices"]],
+            Source::Jobs => &[&["devices", "jobs"], &["devices"]],
         };
         let prefix = collections.iter().find(|collection| {
             written.names.len() > collection.len()
@@ -119,6 +137,10 @@ impl Parser<'_> {
     /// Brings the names of closed lists into the hub's own spelling.
     fn known(&mut self, mut written: Written) -> Parsed<Path> {
         if self.any_names {
+            return self.checked_path(written.names);
+        }
+        if self.source == Source::Jobs {
+            self.canonicalize_name(&mut written, 0, RECORD_FIELDS, "a job's record")?;
             return self.checked_path(written.names);
         }
         self.canonicalize_name(&mut written, 0, &top(), "a twin")?;
@@ -186,6 +208,7 @@ fn unknown(name: &str, known: &[&str], of: &str) -> String {
     match nearest(name, sorted, Reach::Mistyped) {
         Some(meant) => format!("{of} has no {name}; did you mean {meant}?"),
         None if known.len() <= 2 => format!("{of} has no {name}, only {}", known.join(" and ")),
+        None if known == RECORD_FIELDS => format!("{of} has no {name}, only {}", known.join(", ")),
         None => format!("{of} has no {name} at its top; a tag is written tags.{name}"),
     }
 }

@@ -105,7 +105,7 @@ impl Parser<'_> {
         Ok(Aggregate { function, path })
     }
 
-    fn source(&mut self) -> Parsed<Source> {
+    pub(super) fn source(&mut self) -> Parsed<Source> {
         if !self.take_name("devices") {
             return self.expected("devices or devices.modules");
         }
@@ -115,11 +115,10 @@ impl Parser<'_> {
         if self.take_name("modules") {
             return Ok(Source::Modules);
         }
-        if self.is_keyword("jobs") {
-            let message = "jobs can't be queried: this hub does not run jobs";
-            return Err(self.error(self.at(), message));
+        if self.take_name("jobs") {
+            return Ok(Source::Jobs);
         }
-        self.expected("modules")
+        self.expected("modules or jobs")
     }
 
     /// A collection's name, in any letter case.

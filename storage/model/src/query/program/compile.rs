@@ -3,13 +3,27 @@
 use std::collections::HashMap;
 
 use super::{Column, Equality, GroupTerm, Lookup, Output, Program, Slot, SortKey, SortTerm};
-use crate::query::ast::{Comparison, Expr, Literal, Path, Projection, Query, Select};
+use crate::query::ast::{Comparison, Expr, Literal, Path, Projection, Query, Select, Source};
+use crate::query::error::QueryError;
 use crate::query::list;
 
 impl Program {
+    /// Compiles the target condition of a job or configuration: what follows `WHERE`, or `*` for all. It is about twins
+    /// of `source`, unless it begins with `FROM devices.modules`.
+    ///
+    /// # Errors
+    /// As [`Query::parse`].
+    pub fn of_condition(text: &str, source: Source) -> Result<Self, QueryError> {
+        Query::parse_condition(text, source).map(|query| Self::compile(&query))
+    }
+
     /// Makes a parsed query ready.
     pub fn compile(query: &Query) -> Self {
-        let mut lookups = Slots::default();
+        let mut lookups = Slots {
+            source: query.source,
+            all: Vec::new(),
+            known: HashMap::new(),
+        };
         let mut filter = query
             .filter
             .as_ref()
@@ -34,15 +48,16 @@ impl Program {
 }
 
 /// Every distinct lookup once.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Slots {
+    source: Source,
     all: Vec<Lookup>,
     known: HashMap<Lookup, Slot>,
 }
 
 impl Slots {
     fn slot(&mut self, path: &Path) -> Slot {
-        let lookup = Lookup::of(path);
+        let lookup = Lookup::of(path, self.source);
         if let Some(known) = self.known.get(&lookup) {
             return *known;
         }

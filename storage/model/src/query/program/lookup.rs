@@ -1,6 +1,6 @@
 //! Resolves paths to the parts of a twin.
 
-use crate::query::ast::Path;
+use crate::query::ast::{Path, Source};
 
 /// Where the value of a path comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -15,6 +15,10 @@ pub enum Lookup {
     Field(RootField),
     /// No twin has that.
     Nothing,
+    /// `configurations` or a path below it.
+    Configurations(Vec<String>),
+    /// A path in a job's record.
+    Record(Vec<String>),
 }
 
 macro_rules! root_fields {
@@ -70,10 +74,12 @@ root_fields! {
 }
 
 impl Lookup {
-    pub(super) fn of(path: &Path) -> Self {
+    pub(super) fn of(path: &Path, source: Source) -> Self {
         let names: Vec<&str> = path.names().iter().map(String::as_str).collect();
         let rest = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         match names.as_slice() {
+            names if source == Source::Jobs && names != ["deviceId"] => Self::Record(rest(names)),
+            ["configurations", inner @ ..] => Self::Configurations(rest(inner)),
             ["tags", inner @ ..] => Self::Tags(rest(inner)),
             ["properties", "desired", inner @ ..] => Self::Desired(rest(inner)),
             ["properties", "reported", inner @ ..] => Self::Reported(rest(inner)),
@@ -94,7 +100,7 @@ impl Lookup {
             Self::Tags(names) | Self::Desired(names) | Self::Reported(names) => {
                 names.first().is_some_and(|name| !name.starts_with('$'))
             }
-            Self::Field(_) => false,
+            Self::Field(_) | Self::Configurations(_) | Self::Record(_) => false,
             Self::Nothing => true,
         }
     }
@@ -105,7 +111,10 @@ mod tests {
     use super::*;
 
     fn lookup(text: &str) -> Lookup {
-        Lookup::of(&Path::new(text.split('.').map(str::to_owned).collect()).unwrap())
+        Lookup::of(
+            &Path::new(text.split('.').map(str::to_owned).collect()).unwrap(),
+            Source::Devices,
+        )
     }
 
     #[test]
@@ -132,13 +141,7 @@ mod tests {
 
     #[test]
     fn names_are_compared_with_case_and_unknown_ones_lead_nowhere() {
-        for text in [
-            "deviceid",
-            "Tags.a",
-            "deviceId.x",
-            "properties.other",
-            "configurations.a",
-        ] {
+        for text in ["deviceid", "Tags.a", "deviceId.x", "properties.other"] {
             assert_eq!(lookup(text), Lookup::Nothing, "{text}");
         }
     }

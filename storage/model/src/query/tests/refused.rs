@@ -23,11 +23,11 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT * FROM devices.^things",
-            "expected modules, found things",
+            "expected modules or jobs, found things",
         ),
         (
-            "SELECT * FROM devices.^jobs",
-            "jobs can't be queried: this hub does not run jobs",
+            "SELECT * FROM devices.^job",
+            "expected modules or jobs, found job",
         ),
         (
             "SELECT * FROM devices WHERE tags.a =^",

@@ -11,7 +11,7 @@ use crate::query::RowSource;
 use crate::query::answer::{QueryFailure, QueryPart, QueryRow, QuerySlice, SortPlace};
 use crate::query::candidates::Candidate;
 use crate::query::row::Row;
-use crate::table::TWIN;
+use crate::table::{PARTITION, TWIN, job};
 
 /// Looks at every row and keeps the places of the first ones behind a place. They are read again when
 /// all have been seen: most rows that are kept on the way are replaced.
@@ -80,7 +80,13 @@ impl<'s> Ordered<'s> {
                 self.more = true;
                 break;
             }
-            let twin = source.view.get(TWIN, &source.prefix.key(&place.key))?;
+            let twin = match source.has_records {
+                true => source.view.get(
+                    PARTITION,
+                    &source.prefix.key(&job::Kind::Record.tail(&place.key)),
+                )?,
+                false => source.view.get(TWIN, &source.prefix.key(&place.key))?,
+            };
             let candidate = Candidate {
                 key: &place.key,
                 twin: twin.as_deref(),

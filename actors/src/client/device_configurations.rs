@@ -1,0 +1,317 @@
+//! Automatic configurations, for back ends. They are documents of the hub; each partition's leader applies them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use roost_model::document::{
+    AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, DeviceConfiguration,
+    Document as _, Layering, PathOwner,
+};
+use roost_model::job::JobTargets;
+use roost_model::query::{Aggregate, AggregateFunction, Item, Projection, Query, Select};
+use roost_model::{ETag, ErrorCode, Identity, Precondition};
+use tokio::time::Instant;
+
+use super::HubClient;
+use crate::node::jobs::{layering, stored_configurations};
+use crate::node::random;
+use crate::wire::error::HubError;
+use crate::wire::jobs::{CountConfigurations, Preview, ReadAppliedConfigurations};
+use crate::wire::twin::decode_twin;
+
+/// A custom metric is a query over all twins.
+const METRIC_LIFETIME: Duration = Duration::from_secs(10);
+
+/// A configuration as it is wanted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConfigurationDraft {
+    pub schema_version: Option<String>,
+    pub labels: BTreeMap<String, String>,
+    /// Whether it is for modules, and a JSON object. An update may leave it out, and cannot change it.
+    pub content: Option<(bool, String)>,
+    pub target_condition: String,
+    pub priority: i32,
+    pub metrics: BTreeMap<String, String>,
+}
+
+/// A stored configuration.
+#[derive(Debug, Clone)]
+pub struct ConfigurationView {
+    pub id: String,
+    pub etag: ETag,
+    pub configuration: DeviceConfiguration,
+}
+
+/// What the configurations have done to one twin.
+#[derive(Debug, Clone)]
+pub struct ConfigurationExplanation {
+    /// Those that match, the winning one first.
+    pub matches: Vec<AppliedConfiguration>,
+    pub paths: Vec<PathOwner>,
+}
+
+impl HubClient {
+    /// All configurations, by id, as this node knows them.
+    pub fn device_configurations(&self) -> Vec<ConfigurationView> {
+        let meta = self.context.meta.borrow().clone();
+        let views =
+            stored_configurations(&meta, self.context.hub.id()).filter_map(|(id, stored)| {
+                Some(ConfigurationView {
+                    id: id.to_owned(),
+                    etag: stored.etag,
+                    configuration: stored.read().ok()?,
+                })
+            });
+        views.collect()
+    }
+
+    /// # Errors
+    /// 404301 if there is none of this id.
+    pub fn device_configuration(&self, id: &str) -> Result<ConfigurationView, HubError> {
+        let (configuration, etag) = self.document(id)?.ok_or_else(|| not_found(id))?;
+        Ok(ConfigurationView {
+            id: id.to_owned(),
+            etag,
+            configuration,
+        })
+    }
+
+    /// Creates a configuration, or with a precondition updates one.
+    ///
+    /// # Errors
+    /// 400004 with the draft's first fault or past the limit, 409401 for an id that is taken, 404301 and 412001 for an
+    /// update, 409000 before the cluster's upgrade is finished.
+    pub async fn put_device_configuration(
+        &self,
+        id: &str,
+        draft: &ConfigurationDraft,
+        precondition: Precondition,
+    ) -> Result<ConfigurationView, HubError> {
+        self.require_job_level()?;
+        if precondition != Precondition::None {
+            self.device_configuration(id)?;
+        }
+        let instance = random::draw()?;
+        let change = |before: Option<DeviceConfiguration>| {
+            let limit = self.context.job_settings().max_configurations as usize;
+            match &before {
+                // A proposal whose answer was lost.
+                Some(own) if own.instance == instance => return Ok(before),
+                Some(_) if precondition == Precondition::None => {
+                    let reason = format!(
+                        "a configuration with the id {id} exists already: give If-Match to update it"
+                    );
+                    return Err(HubError::new(ErrorCode::ConfigurationAlreadyExists, reason));
+                }
+                None if self.device_configurations().len() >= limit => {
+                    return Err(invalid(format!(
+                        "the hub has {limit} configurations, the limit jobs.max_configurations"
+                    )));
+                }
+                _ => {}
+            }
+            self.complete_configuration(id, draft, before, instance)
+                .map(Some)
+        };
+        self.update_document(id, precondition, change).await?;
+        self.device_configuration(id)
+    }
+
+    /// Deletes a configuration. Its paths go to the next one that has them, and otherwise stay unless `removes_settings`.
+    ///
+    /// # Errors
+    /// 404301, 412001.
+    pub async fn delete_device_configuration(
+        &self,
+        id: &str,
+        precondition: Precondition,
+        removes_settings: bool,
+    ) -> Result<(), HubError> {
+        let view = self.device_configuration(id)?;
+        super::documents::check_precondition(precondition, Some(view.etag), "the configuration")?;
+        let instance = view.configuration.instance;
+        if removes_settings {
+            let note = |all: Option<ConfigurationRemovals>| {
+                Ok(Some(all.unwrap_or_default().with(instance)))
+            };
+            self.update_document("", Precondition::None, note).await?;
+        }
+        let delete = |_: Option<DeviceConfiguration>| Ok(None);
+        self.update_document(id, precondition, delete)
+            .await
+            .map(drop)
+    }
+
+    /// Counts the twins that a configuration would target, and stores nothing.
+    ///
+    /// # Errors
+    /// 400004 with the draft's first fault.
+    pub async fn preview_device_configuration(
+        &self,
+        id: &str,
+        draft: &ConfigurationDraft,
+    ) -> Result<Preview, HubError> {
+        self.require_job_level()?;
+        let before = self
+            .document(id)?
+            .map(|(before, _)| before)
+            .filter(|_| draft.content.is_none());
+        let configuration = self.complete_configuration(id, draft, before, 0)?;
+        let Some(condition) = configuration.condition().map_err(invalid)? else {
+            return Ok(Preview::default());
+        };
+        let patch = configuration.patch(&self.limits()).map_err(invalid)?;
+        let targets = JobTargets::Condition(configuration.target_condition);
+        self.preview(&targets, condition.source, [None, Some(patch)])
+            .await
+    }
+
+    /// The system metrics of all configurations, by their instances. One that matches no twin is missing.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn configuration_counts(
+        &self,
+    ) -> Result<BTreeMap<u64, ConfigurationCounts>, HubError> {
+        let partitions = self
+            .all_partitions()
+            .filter(|_| self.context.has_file_level());
+        let all = try_join_all(Vec::from_iter(
+            partitions.map(|id| self.ask(id, CountConfigurations)),
+        ))
+        .await?;
+        let mut sums = BTreeMap::new();
+        for (instance, counts) in all.into_iter().flatten() {
+            let sum: &mut ConfigurationCounts = sums.entry(instance).or_default();
+            *sum = [*sum, counts].into_iter().sum();
+        }
+        Ok(sums)
+    }
+
+    /// The result of a custom metric, at most ten seconds old: the number of its rows, or the count that it selects.
+    ///
+    /// # Errors
+    /// As [`HubClient::query`].
+    pub async fn configuration_metric(&self, text: &str) -> Result<u64, HubError> {
+        let cache = &self.context.metric_cache;
+        cache
+            .lock()
+            .retain(|_, (at, _)| at.elapsed() < METRIC_LIFETIME);
+        if let Some((_, count)) = cache.lock().get(text) {
+            return Ok(*count);
+        }
+        let mut query = Query::parse(text).map_err(invalid)?;
+        let count = Aggregate {
+            function: AggregateFunction::Count,
+            path: None,
+        };
+        let item = Item {
+            projection: Projection::Aggregate(count),
+            alias: Some("count".to_owned()),
+        };
+        let most = query.top.take().unwrap_or(u64::MAX);
+        (query.select, query.group_by, query.order_by) =
+            (Select::Items(vec![item]), Vec::new(), Vec::new());
+        let page = self.query(&query.to_string(), 1, None).await?;
+        let row = page
+            .rows
+            .first()
+            .and_then(|row| serde_json::from_slice::<serde_json::Value>(row).ok());
+        let count = row
+            .and_then(|row| row["count"].as_u64())
+            .unwrap_or(0)
+            .min(most);
+        cache
+            .lock()
+            .insert(text.to_owned(), (Instant::now(), count));
+        Ok(count)
+    }
+
+    /// Says which configuration has set each path of a twin, and which have lost.
+    ///
+    /// # Errors
+    /// 404001 or 404010 for an unknown identity.
+    pub async fn explain_configurations(
+        &self,
+        identity: &Identity,
+    ) -> Result<ConfigurationExplanation, HubError> {
+        self.require_job_level()?;
+        let (matches, twin) = self
+            .ask(
+                self.home(identity)?,
+                ReadAppliedConfigurations(identity.clone()),
+            )
+            .await?;
+        let meta = self.context.meta.borrow().clone();
+        let all = layering(&meta, self.context.hub.id()).unwrap_or_default();
+        let layers = all
+            .layers
+            .iter()
+            .filter(|layer| matches.iter().any(|one| one.instance == layer.instance));
+        let paths = Layering::explain(&Vec::from_iter(layers), decode_twin(twin)?.view().desired);
+        Ok(ConfigurationExplanation { matches, paths })
+    }
+
+    /// The checked configuration that a draft makes of the stored one.
+    fn complete_configuration(
+        &self,
+        id: &str,
+        draft: &ConfigurationDraft,
+        before: Option<DeviceConfiguration>,
+        instance: u64,
+    ) -> Result<DeviceConfiguration, HubError> {
+        DeviceConfiguration::check_id(id).map_err(invalid)?;
+        let (now, is_new) = (self.context.cluster.clock().now(), before.is_none());
+        let as_json = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
+        let (instance, created_at, (is_for_modules, content)) = match (before, &draft.content) {
+            (Some(one), Some((for_modules, content)))
+                if (*for_modules, as_json(content))
+                    != (one.is_for_modules, as_json(&one.content)) =>
+            {
+                return Err(invalid(
+                    "the content of a configuration cannot be changed: create another one",
+                ));
+            }
+            (Some(one), _) => (
+                one.instance,
+                one.created_at,
+                (one.is_for_modules, one.content),
+            ),
+            (None, Some(content)) => (instance, now, content.clone()),
+            (None, None) => {
+                return Err(invalid(
+                    "the configuration has no content: give deviceContent or moduleContent",
+                ));
+            }
+        };
+        let configuration = DeviceConfiguration {
+            instance,
+            schema_version: draft.schema_version.clone(),
+            labels: draft.labels.clone(),
+            is_for_modules,
+            content,
+            target_condition: draft.target_condition.clone(),
+            priority: draft.priority,
+            metrics: draft.metrics.clone(),
+            created_at,
+            updated_at: now,
+        };
+        configuration.validate().map_err(invalid)?;
+        if is_new {
+            configuration.patch(&self.limits()).map_err(invalid)?;
+        }
+        Ok(configuration)
+    }
+}
+
+fn not_found(id: &str) -> HubError {
+    HubError::new(
+        ErrorCode::ConfigurationNotFound,
+        format!("there is no configuration {id:.130}"),
+    )
+}
+
+fn invalid(reason: impl std::fmt::Display) -> HubError {
+    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
+}

@@ -1,0 +1,261 @@
+//! Jobs, for back ends: creating, reading and steering them. Their records are read with a query `FROM devices.jobs`.
+
+mod container;
+mod download;
+mod draft;
+mod links;
+mod transfers;
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use roost_model::job::{Job, JobId, JobTargets, ShareReport};
+use roost_model::query::Source;
+use roost_model::{ErrorCode, PartitionId, Patch};
+use roost_partition::{CatalogCommand, DirectShare, JobRequest};
+use tokio::time::Instant;
+
+pub use self::container::ContainerFile;
+pub use self::draft::JobDraft;
+use super::{DEADLINE, HubClient};
+use crate::node::jobs::{CATALOG, targets_in};
+use crate::wire::error::{HubError, Refused};
+use crate::wire::jobs::{
+    CatalogAnswer, ChangeCatalog, JobView, ListJobs, Preview, PreviewTargets, ReadJob, SyncShares,
+};
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+
+impl HubClient {
+    /// Stores a job. It begins at its start time.
+    ///
+    /// # Errors
+    /// 400004 with the draft's first fault, 409104 for an id that is taken, 429004 past the limit of active jobs,
+    /// 409000 before the cluster's upgrade is finished.
+    pub async fn create_job(&self, id: JobId, draft: JobDraft) -> Result<JobView, HubError> {
+        self.require_job_level()?;
+        let spec = self.specify(draft).await?;
+        let create = CatalogCommand::Create {
+            id,
+            spec: Box::new(spec.clone()),
+            partitions: self.partition_count(),
+            max_active: self.context.job_settings().max_active_jobs,
+        };
+        let job = self.change_job(create).await?;
+        Ok(JobView { job, spec })
+    }
+
+    /// Counts what a job would do, and stores nothing.
+    ///
+    /// # Errors
+    /// 400004 with the draft's first fault.
+    pub async fn preview_job(&self, draft: JobDraft) -> Result<Preview, HubError> {
+        self.require_job_level()?;
+        let spec = self.specify(draft).await?;
+        let patches = self.sample_patches(&spec)?;
+        let mut preview = self.preview(&spec.targets, spec.source, patches).await?;
+        preview.waves = spec
+            .rollout
+            .map(|rollout| rollout.wave_sizes(preview.devices))
+            .unwrap_or_default();
+        Ok(preview)
+    }
+
+    /// A job with its present counts.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn job(&self, id: &JobId) -> Result<Option<JobView>, HubError> {
+        if !self.context.has_file_level() {
+            return Ok(None);
+        }
+        let mut view = self.ask(CATALOG, ReadJob(id.clone())).await?;
+        self.sync_jobs(view.iter_mut().map(|view| &mut view.job).collect())
+            .await?;
+        Ok(view)
+    }
+
+    /// The newest jobs whose [numbers](Job::number) are below `before`. A page may be shorter than `most`; an empty one
+    /// is the end.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn list_jobs(
+        &self,
+        before: Option<u64>,
+        most: u32,
+    ) -> Result<Vec<JobView>, HubError> {
+        if !self.context.has_file_level() {
+            return Ok(Vec::new());
+        }
+        let before = before.unwrap_or(u64::MAX);
+        let mut views = self.ask(CATALOG, ListJobs { before, most }).await?;
+        self.sync_jobs(views.iter_mut().map(|view| &mut view.job).collect())
+            .await?;
+        Ok(views)
+    }
+
+    /// Pauses a job. No device starts after this has returned; those that have started go on.
+    ///
+    /// # Errors
+    /// 404002 for an unknown job, 409000 for one that has ended, 503001 unless every partition has logged it.
+    pub async fn pause_job(&self, id: &JobId) -> Result<JobView, HubError> {
+        self.control_job(id, |_| JobRequest::Pause).await
+    }
+
+    /// Lets a paused job go on. A rollout counts its failures anew.
+    ///
+    /// # Errors
+    /// As [`HubClient::pause_job`].
+    pub async fn resume_job(&self, id: &JobId) -> Result<JobView, HubError> {
+        self.control_job(id, |job| JobRequest::Resume(job.counts))
+            .await
+    }
+
+    /// Cancels a job. No device starts after this has returned. A job that has ended stays as it is.
+    ///
+    /// # Errors
+    /// 404002 for an unknown job, 503001 unless every partition has logged it.
+    pub async fn cancel_job(&self, id: &JobId) -> Result<JobView, HubError> {
+        self.control_job(id, |_| JobRequest::Cancel).await
+    }
+
+    async fn control_job(
+        &self,
+        id: &JobId,
+        request: fn(&Job) -> JobRequest,
+    ) -> Result<JobView, HubError> {
+        let found = match self.context.has_file_level() {
+            true => self.ask(CATALOG, ReadJob(id.clone())).await?,
+            false => None,
+        };
+        let mut view = found.ok_or_else(|| {
+            HubError::new(ErrorCode::JobNotFound, format!("there is no job {id}"))
+        })?;
+        // A pause or a cancellation is logged even while a partition has no leader.
+        if let JobRequest::Resume(_) = request(&view.job) {
+            self.sync_jobs(vec![&mut view.job]).await?;
+        }
+        view.job = self
+            .change_job(CatalogCommand::Control(id.clone(), request(&view.job)))
+            .await?;
+        // With the specification, so that no earlier directive that is still on its way can begin a share.
+        let (job, count) = (&view.job, self.partition_count());
+        let directed = self.all_partitions().filter_map(|partition| {
+            let mut spec = Box::new(view.spec.clone());
+            spec.targets = targets_in(&spec.targets, partition, count);
+            let direct = DirectShare {
+                spec: Some(spec),
+                ..direct(job, partition)?
+            };
+            Some(self.ask(partition, SyncShares(vec![direct])))
+        });
+        let reports = try_join_all(Vec::from_iter(directed)).await?;
+        if !reports.is_empty() {
+            view.job.counts = reports
+                .iter()
+                .flatten()
+                .flatten()
+                .map(|report| report.counts)
+                .sum();
+        }
+        Ok(view)
+    }
+
+    /// Gives the running jobs the sums of their partitions' counts.
+    async fn sync_jobs(&self, mut jobs: Vec<&mut Job>) -> Result<(), HubError> {
+        jobs.retain(|job| job.directive(CATALOG).is_some());
+        if jobs.is_empty() {
+            return Ok(());
+        }
+        let requests = self.all_partitions().map(|partition| {
+            self.ask(
+                partition,
+                SyncShares(
+                    jobs.iter()
+                        .filter_map(|job| direct(job, partition))
+                        .collect(),
+                ),
+            )
+        });
+        let reports: Vec<Vec<Option<ShareReport>>> = try_join_all(Vec::from_iter(requests)).await?;
+        for (index, job) in jobs.into_iter().enumerate() {
+            job.counts = reports
+                .iter()
+                .filter_map(|all| Some((*all.get(index)?)?.counts))
+                .sum();
+        }
+        Ok(())
+    }
+
+    pub(super) async fn preview(
+        &self,
+        targets: &JobTargets,
+        source: Source,
+        [tags, desired]: [Option<Patch>; 2],
+    ) -> Result<Preview, HubError> {
+        let of_partition = |partition| {
+            let mut request = PreviewTargets {
+                targets: targets_in(targets, partition, self.partition_count()),
+                source,
+                tags: tags.clone(),
+                desired: desired.clone(),
+                after: Vec::new(),
+            };
+            async move {
+                let mut sum = Preview::default();
+                loop {
+                    let (page, cursor) = self.ask(partition, request.clone()).await?;
+                    sum.add(page);
+                    let Some(cursor) = cursor else {
+                        return Ok::<_, HubError>(sum);
+                    };
+                    request.after = cursor;
+                }
+            }
+        };
+        let mut sum = Preview::default();
+        try_join_all(Vec::from_iter(self.all_partitions().map(of_partition)))
+            .await?
+            .into_iter()
+            .for_each(|one| sum.add(one));
+        Ok(sum)
+    }
+
+    pub(super) fn require_job_level(&self) -> Result<(), HubError> {
+        let reason = "the hub has jobs and configurations once all nodes are upgraded: run `roost cluster upgrade`";
+        let has_level = self.context.has_file_level();
+        has_level
+            .then_some(())
+            .ok_or_else(|| HubError::new(ErrorCode::GenericConflict, reason))
+    }
+
+    async fn change_job(&self, command: CatalogCommand) -> Result<Job, HubError> {
+        match self.change_catalog(command).await? {
+            CatalogAnswer::Job(job) => Ok(*job),
+            _ => Err(Refused::Unknown.into()),
+        }
+    }
+
+    /// Repeats the command until its outcome is known.
+    async fn change_catalog(&self, command: CatalogCommand) -> Result<CatalogAnswer, HubError> {
+        let give_up = Instant::now() + DEADLINE;
+        loop {
+            match self.ask(CATALOG, ChangeCatalog(command.clone())).await {
+                Err(error) if error.is_transient() && Instant::now() < give_up => {
+                    tokio::time::sleep(RETRY_BACKOFF).await
+                }
+                answer => return answer,
+            }
+        }
+    }
+}
+
+fn direct(job: &Job, partition: PartitionId) -> Option<DirectShare> {
+    Some(DirectShare {
+        id: job.id.clone(),
+        number: job.number,
+        directive: job.directive(partition)?,
+        spec: None,
+    })
+}

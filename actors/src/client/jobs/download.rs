@@ -1,0 +1,75 @@
+//! Limits and paces the downloads by link at one node.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use roost_model::ErrorCode;
+use roost_model::file::StoredFile;
+use tokio::time::Instant;
+
+use crate::client::{FileError, HubClient};
+use crate::node::Context;
+use crate::wire::error::HubError;
+
+/// One download's place. Dropping it frees that.
+struct Slot(Arc<Context>);
+
+impl HubClient {
+    /// As [`HubClient::read_file`], within `jobs.max_downloads` and `jobs.max_download_bytes_per_second`.
+    ///
+    /// # Errors
+    /// 503001 past the limit of downloads.
+    pub async fn download(
+        &self,
+        file: &StoredFile,
+        range: Range<u64>,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, FileError> {
+        let settings = self.context.job_settings();
+        let slot = Arc::new(Slot::take(&self.context, settings.max_downloads)?);
+        let rate = settings.max_download_bytes_per_second;
+        let paced = self.read_file(file, range).await?.then(move |piece| {
+            let due = slot.reserve(piece.as_ref().map_or(0, Bytes::len), rate);
+            async move {
+                if let Some(due) = due {
+                    tokio::time::sleep_until(due).await;
+                }
+                piece
+            }
+        });
+        Ok(paced.boxed())
+    }
+}
+
+impl Slot {
+    fn take(context: &Arc<Context>, limit: u32) -> Result<Self, HubError> {
+        let mut downloads = context.downloads.lock();
+        if downloads.open >= limit {
+            let reason = format!(
+                "this node serves {limit} downloads, the limit jobs.max_downloads: try again later"
+            );
+            return Err(HubError::new(ErrorCode::ServiceUnavailable, reason));
+        }
+        downloads.open += 1;
+        Ok(Self(Arc::clone(context)))
+    }
+
+    /// When a piece may be sent; none without a limit.
+    fn reserve(&self, bytes: usize, rate: u64) -> Option<Instant> {
+        let time = Duration::from_micros((bytes as u64 * 1_000_000).checked_div(rate)?);
+        let (mut downloads, now) = (self.0.downloads.lock(), Instant::now());
+        let due = downloads.paced_until.unwrap_or(now).max(now);
+        downloads.paced_until = Some(due + time);
+        Some(due)
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.0.downloads.lock().open -= 1;
+    }
+}

@@ -1,0 +1,192 @@
+//! Checks a job before any device is touched.
+
+use std::time::Duration;
+
+use roost_model::file::FileName;
+use roost_model::job::{
+    JobAction, JobFile, JobSpec, JobTargets, LinkToken, Rollout, named_files, with_links,
+};
+use roost_model::limits::{MAX_JOB_DEVICE_IDS, MAX_JOB_FILES};
+use roost_model::query::{Program, Source};
+use roost_model::twin::TwinUpdate;
+use roost_model::{ErrorCode, Generation, Patch, Timestamp, TwinRef};
+
+use crate::client::HubClient;
+use crate::node::jobs::CATALOG;
+use crate::node::random;
+use crate::wire::error::HubError;
+
+/// The time limit of a job that names none.
+const DEFAULT_DURATION: Duration = Duration::from_secs(3600);
+/// The same for a rollout, whose waves and windows take days.
+const DEFAULT_ROLLOUT_DURATION: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// A job as its creator wants it. The caller has checked a method's name, payload and timeout as for a single call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JobDraft {
+    pub targets: JobTargets,
+    pub action: JobAction,
+    /// Now, if none. It may lie in the past.
+    pub start_at: Option<Timestamp>,
+    /// None or zero for the default: an hour, 30 days for a rollout, and no limit for a continuous one.
+    pub max_duration: Option<Duration>,
+    pub rollout: Option<Rollout>,
+}
+
+impl HubClient {
+    pub(super) async fn specify(&self, draft: JobDraft) -> Result<JobSpec, HubError> {
+        let JobDraft {
+            mut targets,
+            action,
+            start_at,
+            max_duration,
+            rollout,
+        } = draft;
+        let source = self.check_targets(&mut targets).await?;
+        let default = match &rollout {
+            None => Some(DEFAULT_DURATION),
+            Some(rollout) => {
+                rollout.validate(source).map_err(invalid)?;
+                (!rollout.continuous).then_some(DEFAULT_ROLLOUT_DURATION)
+            }
+        };
+        let now = self.context.cluster.clock().now();
+        let spec = JobSpec {
+            files: self.find_files(action.template()).await?,
+            targets,
+            source,
+            action,
+            start_at: start_at.filter(|at| !at.is_never()).unwrap_or(now),
+            max_duration: max_duration.filter(|most| !most.is_zero()).or(default),
+            rollout,
+            link_key: random::symmetric_key()?,
+        };
+        if spec.end_at() <= now {
+            let (end, now) = (spec.end_at().to_iso(), now.to_iso());
+            return Err(invalid(format!(
+                "startTime plus maxExecutionTimeInSeconds is {end}, and has passed: the hub's time is {now}"
+            )));
+        }
+        if spec.is_continuous() && !matches!(spec.targets, JobTargets::Condition(_)) {
+            return Err(invalid("a continuous rollout needs a queryCondition"));
+        }
+        self.sample_patches(&spec).map(|_| spec)
+    }
+
+    /// The job's twin update, with links like those that targets get: its tags, and its desired properties.
+    pub(super) fn sample_patches(&self, spec: &JobSpec) -> Result<[Option<Patch>; 2], HubError> {
+        let JobAction::UpdateTwin { tags, desired } = &spec.action else {
+            return Ok([None, None]);
+        };
+        if tags
+            .as_deref()
+            .is_some_and(|tags| !named_files(tags).is_empty())
+        {
+            return Err(invalid(
+                "${file:…} must stand in the desired properties: devices do not see tags",
+            ));
+        }
+        let (limits, hub) = (
+            self.limits(),
+            self.context
+                .hub
+                .name()
+                .ok_or_else(|| self.context.absent())?,
+        );
+        let token = LinkToken::new(
+            &spec.link_key,
+            (CATALOG, 0, Generation(0)),
+            0,
+            spec.start_at,
+        );
+        let desired = desired
+            .as_deref()
+            .map(|json| with_links(json, |_| Some(token.link(&hub, spec.files.first()?))));
+        let [tags, desired] = [tags.as_deref(), desired.as_deref()]
+            .map(|json| JobAction::patch(json, &limits).map_err(invalid));
+        let (tags, desired) = (tags?, desired?);
+        let fits = TwinUpdate::check_merge(
+            &TwinRef::NEW,
+            tags.as_ref(),
+            desired.as_ref(),
+            (&limits).into(),
+        );
+        fits.map_err(|error| invalid(format!("no twin can hold updateTwin: {error}")))?;
+        match (tags, desired) {
+            (None, None) => Err(invalid(
+                "updateTwin changes nothing: it must have tags or desired properties",
+            )),
+            (tags, desired) => Ok([tags, desired]),
+        }
+    }
+
+    /// Gives whether they are devices or modules, and sorts a list.
+    async fn check_targets(&self, targets: &mut JobTargets) -> Result<Source, HubError> {
+        match targets {
+            JobTargets::Condition(text) if text.trim().is_empty() => Err(invalid(
+                "queryCondition is empty: give a condition, or * for all devices",
+            )),
+            JobTargets::Condition(text) => {
+                let program = Program::of_condition(text, Source::Devices);
+                Ok(program
+                    .map_err(|error| invalid(format!("invalid queryCondition: {error}")))?
+                    .source)
+            }
+            JobTargets::Devices(ids) => {
+                ids.sort_by(|a, b| a.as_str().cmp(b.as_str()));
+                ids.dedup();
+                let count = ids.len();
+                let fits = (1..=MAX_JOB_DEVICE_IDS)
+                    .contains(&count)
+                    .then_some(Source::Devices);
+                fits.ok_or_else(|| {
+                    invalid(format!(
+                        "deviceIds has {count} ids: it must have 1 to {MAX_JOB_DEVICE_IDS}"
+                    ))
+                })
+            }
+            JobTargets::FailedOf(id) => {
+                let found = self.job(id).await?;
+                Ok(found
+                    .ok_or_else(|| invalid(format!("retryOf names the unknown job {id}")))?
+                    .spec
+                    .source)
+            }
+        }
+    }
+
+    async fn find_files(&self, template: &str) -> Result<Vec<JobFile>, HubError> {
+        let names = named_files(template);
+        if names.len() > MAX_JOB_FILES {
+            return Err(invalid(format!(
+                "the job names {} files: it must name at most {MAX_JOB_FILES}",
+                names.len()
+            )));
+        }
+        let mut files = Vec::new();
+        for name in names {
+            let name = FileName::parse(&name)
+                .map_err(|error| invalid(format!("invalid ${{file:{name:.64}}}: {error}")))?;
+            let found = self
+                .file(&name)
+                .await?
+                .and_then(|file| Some((file.content, file.headers.sha256?)));
+            let unknown = || {
+                invalid(format!(
+                    "no back end has stored a file {name}: store it with `roost files put`"
+                ))
+            };
+            let (content, sha256) = found.ok_or_else(unknown)?;
+            files.push(JobFile {
+                name,
+                content,
+                sha256,
+            });
+        }
+        Ok(files)
+    }
+}
+
+fn invalid(reason: impl std::fmt::Display) -> HubError {
+    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
+}

@@ -1,0 +1,74 @@
+//! The links to files that jobs hand to devices.
+
+use roost_model::file::{FileName, StoredFile};
+use roost_model::job::{FileLink, JobId, LinkToken};
+use roost_model::{ErrorCode, Identity};
+
+use crate::client::HubClient;
+use crate::node::jobs::CATALOG;
+use crate::wire::error::HubError;
+use crate::wire::jobs::{ListJobFiles, OpenLink, RenewLink};
+
+impl HubClient {
+    /// The file that a link names. It has its SHA-256.
+    ///
+    /// # Errors
+    /// A code with the status 403 for a link that is forged or expired, whose job is cancelled, or whose device is
+    /// disabled. 404002 if the file was deleted or replaced after the job had ended.
+    pub async fn open_link(&self, token: LinkToken) -> Result<StoredFile, HubError> {
+        if token.partition.get() >= self.partition_count() || !self.context.has_file_level() {
+            let forbidden = ErrorCode::OperationNotAvailableInCurrentTier;
+            return Err(HubError::new(forbidden, "the hub has issued no such link"));
+        }
+        let named = self.ask(token.partition, OpenLink(token)).await?;
+        let found = self
+            .file(&named.name)
+            .await?
+            .filter(|file| file.headers.sha256 == Some(named.sha256));
+        let gone = || format!("the file {} was deleted or replaced", named.name);
+        found.ok_or_else(|| HubError::new(ErrorCode::JobNotFound, gone()))
+    }
+
+    /// A new link for an identity that the caller has authenticated, and for which the job has started.
+    ///
+    /// # Errors
+    /// 404002 if there is no such job, target or file; as [`HubClient::open_link`].
+    pub async fn renew_link(
+        &self,
+        job: JobId,
+        identity: Identity,
+        file: FileName,
+    ) -> Result<FileLink, HubError> {
+        self.require_job_level()?;
+        let (token, file) = self
+            .ask(
+                self.home(&identity)?,
+                RenewLink {
+                    job,
+                    identity,
+                    file,
+                },
+            )
+            .await?;
+        Ok(token.link(
+            &self
+                .context
+                .hub
+                .name()
+                .ok_or_else(|| self.context.absent())?,
+            &file,
+        ))
+    }
+
+    /// Fails with 409000 while an unfinished job hands out links to the file.
+    pub(in crate::client) async fn check_unused(&self, name: &FileName) -> Result<(), HubError> {
+        let in_use = self.ask(CATALOG, ListJobFiles).await?;
+        match in_use.into_iter().find(|(used, _)| used == name) {
+            Some((_, job)) => Err(HubError::new(
+                ErrorCode::GenericConflict,
+                format!("job {job} hands out links to {name}: wait for its end, or cancel it"),
+            )),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Brings the twins of a partition to what the hub's configurations give.
+//!
+//! A pass over all twins follows every change of the configurations, and every change of leader. Twins that change in
+//! between come from the change feed, and go first. A twin whose matches are as before is not written.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::document::{AppliedConfiguration, Layering};
+use roost_model::twin::{Object, TwinUpdate};
+use roost_model::{ETag, Generation, Identity, Limits, Patch};
+use roost_partition::{JobCommand, Reader, ReconcileTwins, ReconciledTwin, TwinRow};
+use tokio::time::{Instant, sleep};
+
+use super::{Leadership, ServeAtLeader};
+use crate::node::jobs::{layering, stored_configurations, twins_reconciled};
+use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::jobs::{CountConfigurations, ReadAppliedConfigurations};
+use crate::wire::request::Answer;
+
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+const RESTART_BACKOFF: Duration = Duration::from_millis(500);
+const PAGE_TWINS: usize = 512;
+/// Twins that one entry updates, and bytes of their patches.
+const BATCH_TWINS: usize = 256;
+const BATCH_BYTES: usize = 256 << 10;
+
+/// All that the results depend on beside the twins.
+#[derive(Debug, PartialEq)]
+struct Inputs {
+    etags: Vec<ETag>,
+    limits: Limits,
+}
+
+struct Reconciler {
+    layering: Layering,
+    limits: Limits,
+}
+
+/// A twin that has to change.
+struct Update {
+    identity: Identity,
+    generation: Generation,
+    result: (Patch, Vec<AppliedConfiguration>),
+}
+
+/// Duty: reconciles for as long as the hub has configurations, or twins have had one.
+pub(super) async fn reconcile_configurations(leadership: Leadership) {
+    let mut meta = leadership.context.meta.clone();
+    loop {
+        meta.mark_unchanged();
+        match reconcile(&leadership).await {
+            Ok(true) => {}
+            Ok(false) if meta.changed().await.is_ok() => {}
+            Ok(false) => return,
+            Err(refused) => {
+                tracing::debug!(?refused, "configurations are reconciled anew");
+                sleep(RESTART_BACKOFF).await;
+            }
+        }
+    }
+}
+
+/// Works with the present configurations. True when they have changed, false when there is nothing to do until they do.
+async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
+    let (context, reader) = (&leadership.context, leadership.reader());
+    let mut meta = context.meta.clone();
+    let state = meta.borrow_and_update().clone();
+    let inputs = read_inputs(leadership, &state);
+    if inputs.etags.is_empty() && reader.configuration_counts().map_err(damaged)?.is_empty() {
+        return Ok(false);
+    }
+    let feed = reader.follow_changes(false);
+    leadership.barrier().await?;
+    let revision = state
+        .units
+        .get(&context.hub.id())
+        .map_or(0, |hub| hub.settings.revision);
+    let is_current = revision >= reader.reconciled_revision().map_err(damaged)?;
+    let Some(layering) = layering(&state, context.hub.id()).filter(|_| is_current) else {
+        return Ok(false);
+    };
+    let reconciler = Arc::new(Reconciler {
+        layering,
+        limits: inputs.limits.clone(),
+    });
+    let (mut cursor, mut is_pass_wanted) = (Some(Vec::new()), false);
+    while cursor.is_some() || !inputs.etags.is_empty() {
+        if meta.has_changed().unwrap_or(false)
+            && read_inputs(leadership, &meta.borrow_and_update().clone()) != inputs
+        {
+            return Ok(true);
+        }
+        is_pass_wanted |= feed.take_overflow();
+        if cursor.is_none() && std::mem::take(&mut is_pass_wanted) {
+            cursor = Some(Vec::new());
+        }
+        // The feed also has the twins that the last page has changed.
+        let (changed, begun) = (feed.take(2 * PAGE_TWINS), Instant::now());
+        if changed.is_empty() && cursor.is_none() {
+            sleep(IDLE_INTERVAL).await;
+            continue;
+        }
+        let (own, after) = (Arc::clone(&reconciler), cursor.take());
+        let updates;
+        (updates, cursor) = leadership
+            .read(move |reader| own.find_updates(reader, &changed, after))
+            .await?;
+        if updates.is_empty() {
+            // As after a change of leader, when devices need the processors more.
+            sleep(begun.elapsed()).await;
+        }
+        reconciler.log(leadership, revision, updates).await?;
+    }
+    Ok(false)
+}
+
+fn read_inputs(leadership: &Leadership, meta: &roost_cluster::MetaState) -> Inputs {
+    let stored = stored_configurations(meta, leadership.context.hub.id());
+    Inputs {
+        etags: stored.map(|(_, stored)| stored.etag).collect(),
+        limits: leadership.context.limits(),
+    }
+}
+
+impl Reconciler {
+    /// Looks at the changed twins and at the page after a cursor, and gives the next cursor.
+    fn find_updates(
+        &self,
+        reader: &Reader,
+        changed: &[Identity],
+        after: Option<Vec<u8>>,
+    ) -> Result<(Vec<Update>, Option<Vec<u8>>), roost_partition::PartitionError> {
+        let updates = reader.map_twins(changed, |_, row| self.update_of(row?))?;
+        let mut updates = Vec::from_iter(updates.into_iter().flatten());
+        let Some(after) = after else {
+            return Ok((updates, None));
+        };
+        // The feed gives its identities in order.
+        let look = |row: &TwinRow<'_>| {
+            changed
+                .binary_search(row.identity())
+                .err()
+                .and_then(|_| self.update_of(row))
+        };
+        let (page, cursor) = reader.scan_twins(&after, PAGE_TWINS, look)?;
+        updates.extend(page);
+        Ok((updates, cursor))
+    }
+
+    fn update_of(&self, row: &TwinRow<'_>) -> Option<Update> {
+        let layers = self.layering.layers.iter();
+        let matches = Vec::from_iter(
+            layers.filter(|layer| layer.condition.as_ref().is_some_and(|one| row.matches(one))),
+        );
+        let before = row.configurations();
+        if Layering::is_settled(&matches, &before) {
+            return None;
+        }
+        let (change, after) = self
+            .layering
+            .reconcile(&matches, &before, row.twin().desired);
+        let fits = |patch: &Patch| {
+            patch.is_empty()
+                || TwinUpdate::check_merge(row.twin(), None, Some(patch), (&self.limits).into())
+                    .is_ok()
+        };
+        let result = match Patch::new(change, &self.limits).ok().filter(fits) {
+            Some(patch) => (patch, after),
+            None => (
+                Patch::new(Object::default(), &self.limits).ok()?,
+                Layering::refuse(&before, after),
+            ),
+        };
+        (!result.0.is_empty() || result.1 != before).then(|| Update {
+            identity: row.identity().clone(),
+            generation: row.generation(),
+            result,
+        })
+    }
+
+    async fn log(
+        &self,
+        leadership: &Leadership,
+        revision: u64,
+        updates: Vec<Update>,
+    ) -> Result<(), Refused> {
+        let mut updates = updates.into_iter().peekable();
+        while updates.peek().is_some() {
+            let (mut results, mut twins, mut bytes) = (Vec::new(), Vec::new(), 0);
+            while let Some(update) =
+                updates.next_if(|_| twins.len() < BATCH_TWINS && bytes < BATCH_BYTES)
+            {
+                let paths = update.result.1.iter().flat_map(|one| &one.paths);
+                bytes += update.result.0.encoded_len() + paths.map(String::len).sum::<usize>();
+                let known = results.iter().position(|result| *result == update.result);
+                let result = known.unwrap_or(results.len()) as u32;
+                results.extend(known.is_none().then_some(update.result));
+                twins.push(ReconciledTwin {
+                    identity: update.identity,
+                    generation: update.generation,
+                    result,
+                });
+            }
+            let (count, limits) = (twins.len(), (&self.limits).into());
+            leadership
+                .propose_batch(JobCommand::Reconcile(ReconcileTwins {
+                    revision,
+                    results,
+                    twins,
+                    limits,
+                }))
+                .await?;
+            twins_reconciled(&leadership.context.hub, count);
+        }
+        Ok(())
+    }
+}
+
+impl ServeAtLeader for CountConfigurations {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.read(Reader::configuration_counts).await
+    }
+}
+
+impl ServeAtLeader for ReadAppliedConfigurations {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let (Self(identity), reader) = (self, leadership.reader());
+        leadership.barrier().await?;
+        let found = reader.map_twins(std::slice::from_ref(&identity), |_, row| {
+            row.map(TwinRow::configurations)
+        });
+        let applied = found
+            .map_err(damaged)?
+            .pop()
+            .flatten()
+            .ok_or_else(|| not_found(&identity))?;
+        let twin = reader.twin(&identity).map_err(damaged)?;
+        Ok((applied, twin.bytes().map(|bytes| bytes.to_vec())))
+    }
+}

@@ -1,0 +1,178 @@
+//! Jobs at a leader: the catalog in partition 0, and every partition's share.
+//!
+//! | module | does |
+//! |---|---|
+//! | `coordinator` | in partition 0: starts and ends jobs, and deals out allowances |
+//! | `runner` | one task for each share with work left |
+//! | `rules` | decides the next step of one target |
+//! | `selection` | finds a job's targets |
+//! | `call` | calls a method once |
+//! | `links` | checks and renews links to files |
+
+mod call;
+pub(super) mod coordinator;
+mod links;
+mod rules;
+pub(super) mod runner;
+mod selection;
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use roost_model::codec;
+use roost_model::job::{Job, ShareReport};
+use roost_partition::{JobCommand, JobOutcome, PartitionError, Reader};
+use tokio::sync::{Notify, watch};
+
+use super::twin::notify::notify_desired;
+use super::{Leadership, ServeAtLeader};
+use crate::wire::error::{Refused, damaged};
+use crate::wire::jobs::{
+    CatalogAnswer, ChangeCatalog, JobView, ListJobFiles, ListJobs, ListTransfers, ReadJob,
+    RemoveShare, SyncShares,
+};
+use crate::wire::request::Answer;
+
+/// A list of jobs ends with the one that takes it past this size.
+const PAGE_BYTES: usize = 2 << 20;
+
+/// What a term knows of its jobs beside their rows.
+#[derive(Debug, Default)]
+pub(super) struct JobTable {
+    /// By the jobs' numbers: the targets that could start now.
+    demand: Mutex<BTreeMap<u64, u64>>,
+    catalog_changed: Notify,
+    /// Changes with every new directive.
+    directives: watch::Sender<()>,
+    /// One batch of all jobs and configurations is in the log at a time, so that telemetry passes.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Leadership {
+    /// Proposes a batch, and tells devices of their new desired properties. Gives which steps were taken.
+    pub(super) async fn propose_batch(&self, command: JobCommand) -> Result<Vec<bool>, Refused> {
+        let _turn = self.state.jobs.turn.lock().await;
+        let JobOutcome::Changed { taken, desired } = self.propose(command).await? else {
+            return Ok(Vec::new());
+        };
+        for (identity, change) in desired {
+            notify_desired(self, identity, change);
+        }
+        Ok(taken)
+    }
+}
+
+impl ServeAtLeader for ChangeCatalog {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let outcome = leadership.propose(JobCommand::Catalog(self.0)).await?;
+        leadership.state.jobs.catalog_changed.notify_one();
+        match outcome {
+            JobOutcome::Job(job) => Ok(CatalogAnswer::Job(job)),
+            JobOutcome::Transfer(job) => Ok(CatalogAnswer::Transfer(job)),
+            JobOutcome::Refused(code, reason) => Err(Refused::rejected(code, reason)),
+            _ => Ok(CatalogAnswer::Done),
+        }
+    }
+}
+
+impl ServeAtLeader for ReadJob {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let reader = leadership.reader();
+        let job = reader.job(&self.0).map_err(damaged)?;
+        job.map_or(Ok(None), |job| with_spec(reader, job))
+            .map_err(damaged)
+    }
+}
+
+impl ServeAtLeader for ListJobs {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let page = leadership.read(move |reader| {
+            let (mut views, mut bytes) = (Vec::new(), 0);
+            for job in reader.jobs_before(self.before, self.most as usize)? {
+                let view = with_spec(reader, job)?;
+                bytes += codec::encode(1, &view).len();
+                views.extend(view);
+                if bytes >= PAGE_BYTES {
+                    break;
+                }
+            }
+            Ok(views)
+        });
+        page.await
+    }
+}
+
+impl ServeAtLeader for ListTransfers {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.read(Reader::transfer_jobs).await
+    }
+}
+
+impl ServeAtLeader for ListJobFiles {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let named = leadership.read(|reader| {
+            let mut named = Vec::new();
+            for job in reader.active_jobs()? {
+                let files = reader
+                    .job_spec(&job.id)?
+                    .into_iter()
+                    .flat_map(|spec| spec.files);
+                named.extend(files.map(|file| (file.name, job.id.clone())));
+            }
+            Ok(named)
+        });
+        named.await
+    }
+}
+
+impl ServeAtLeader for SyncShares {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let (table, reader) = (&leadership.state.jobs, leadership.reader());
+        let read = |id, number| {
+            let share = reader.job_share(id).map_err(damaged);
+            share.map(|share| share.filter(|share| share.number == number))
+        };
+        let mut newer = Vec::new();
+        for direct in &self.0 {
+            let share = read(&direct.id, direct.number)?;
+            let is_newer = share.map_or(direct.spec.is_some(), |share| {
+                share.directive.revision < direct.directive.revision
+            });
+            newer.extend(is_newer.then(|| JobCommand::Direct(direct.clone())));
+        }
+        if !newer.is_empty() {
+            leadership.propose_many(newer).await?;
+            table.directives.send_replace(());
+        }
+        let reports = self.0.iter().map(|direct| {
+            let demand = table
+                .demand
+                .lock()
+                .get(&direct.number)
+                .copied()
+                .unwrap_or(0);
+            Ok(read(&direct.id, direct.number)?.map(|share| ShareReport {
+                directive: share.directive,
+                is_selected: share.cursor.is_none(),
+                counts: share.counts,
+                demand: demand.min(share.counts.pending),
+            }))
+        });
+        reports.collect()
+    }
+}
+
+impl ServeAtLeader for RemoveShare {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.propose(JobCommand::Drop(self.0)).await.map(drop)
+    }
+}
+
+fn with_spec(reader: &Reader, job: Job) -> Result<Option<JobView>, PartitionError> {
+    Ok(reader.job_spec(&job.id)?.map(|spec| JobView { job, spec }))
+}

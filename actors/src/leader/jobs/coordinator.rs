@@ -1,0 +1,242 @@
+//! The coordinator: sends each job's directives to the partitions, and logs what follows from their reports.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use roost_model::PartitionId;
+use roost_model::job::{Job, JobSpec, ShareReport};
+use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, Reader};
+use tokio::time::Instant;
+
+use crate::ask;
+use crate::leader::Leadership;
+use crate::node::jobs::{CATALOG, retried, set_active, targets_in};
+use crate::wire::error::Refused;
+use crate::wire::jobs::{RemoveShare, SyncShares};
+
+/// Between two rounds while a job is active.
+const ROUND_INTERVAL: Duration = Duration::from_millis(200);
+const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
+const FORGOTTEN_PER_ROUND: usize = 64;
+
+/// Dropping it zeroes the gauges, which the next coordinator sets.
+struct Coordinator {
+    leadership: Leadership,
+    /// Of the active jobs, by number.
+    specs: BTreeMap<u64, JobSpec>,
+    /// The label under which the gauges are not zero.
+    published: Option<String>,
+}
+
+/// Duty of the leader of partition 0.
+pub(crate) async fn coordinate_jobs(leadership: Leadership) {
+    if leadership.partition() != CATALOG {
+        return;
+    }
+    let mut coordinator = Coordinator {
+        leadership: leadership.clone(),
+        specs: BTreeMap::new(),
+        published: None,
+    };
+    let mut history_due = Instant::now() + HISTORY_INTERVAL;
+    loop {
+        let mut round = coordinator.round().await;
+        if history_due <= Instant::now() {
+            round = round.and(coordinator.forget_history().await);
+            history_due = Instant::now() + HISTORY_INTERVAL;
+        }
+        if let Err(refused) = &round {
+            tracing::debug!(?refused, "jobs were not coordinated in this round");
+        }
+        let is_idle = round.is_ok() && coordinator.specs.is_empty();
+        let pause = if is_idle {
+            HISTORY_INTERVAL
+        } else {
+            ROUND_INTERVAL
+        };
+        let _ = tokio::time::timeout(pause, leadership.state.jobs.catalog_changed.notified()).await;
+    }
+}
+
+impl Coordinator {
+    /// Needs no read barrier: an outdated job changes no share, and its next state is refused.
+    async fn round(&mut self) -> Result<(), Refused> {
+        let leadership = self.leadership.clone();
+        let jobs = leadership.read(Reader::active_jobs).await?;
+        self.publish(&jobs);
+        self.specs
+            .retain(|number, _| jobs.iter().any(|job| job.number == *number));
+        for job in &jobs {
+            if !self.specs.contains_key(&job.number) {
+                let id = job.id.clone();
+                let spec = leadership.read(move |reader| reader.job_spec(&id)).await?;
+                self.specs.extend(spec.map(|spec| (job.number, spec)));
+            }
+        }
+        let known = Vec::from_iter(
+            jobs.iter()
+                .filter_map(|job| Some((job, self.specs.get(&job.number)?))),
+        );
+        let (started, queued): (Vec<_>, Vec<_>) = known
+            .into_iter()
+            .partition(|(job, _)| job.directive(CATALOG).is_some());
+        let partitions = (0..leadership.context.partition_count()).map(PartitionId);
+        let synced = join_all(partitions.map(|partition| self.sync(partition, &started))).await;
+        let synced: Result<Vec<_>, Refused> = synced.into_iter().collect();
+
+        let now = leadership.now();
+        let mut changed = Vec::from_iter(
+            queued
+                .iter()
+                .filter_map(|(job, spec)| Some((*job, job.advance(spec, &[], now)?))),
+        );
+        for (index, (job, spec)) in started.iter().enumerate() {
+            let all = synced.as_ref().ok().filter(|all| !all.is_empty());
+            let reports: Option<Vec<_>> =
+                all.and_then(|all| all.iter().map(|reports| *reports.get(index)?).collect());
+            changed.extend(
+                reports.and_then(|reports| Some((*job, job.advance(spec, &reports, now)?))),
+            );
+        }
+        if !changed.is_empty() {
+            let commands = changed.iter().map(|(_, next)| {
+                JobCommand::Catalog(CatalogCommand::Advance(Box::new(next.clone())))
+            });
+            leadership.propose_many(Vec::from_iter(commands)).await?;
+        }
+        for (before, after) in &changed {
+            self.log(before, after);
+            if before.phase != after.phase || before.is_paused != after.is_paused {
+                leadership.state.jobs.catalog_changed.notify_one();
+            }
+        }
+        synced.map(drop)
+    }
+
+    /// A partition's report on each job. A job's specification is sent only to a partition that lacks it.
+    async fn sync(
+        &self,
+        partition: PartitionId,
+        jobs: &[(&Job, &JobSpec)],
+    ) -> Result<Vec<Option<ShareReport>>, Refused> {
+        if jobs.is_empty() {
+            return Ok(Vec::new());
+        }
+        let context = &self.leadership.context;
+        let direct = |job: &Job, spec: Option<JobSpec>| DirectShare {
+            id: job.id.clone(),
+            number: job.number,
+            directive: job.directive(partition).unwrap_or_default(),
+            spec: spec.map(Box::new),
+        };
+        let request = SyncShares(jobs.iter().map(|(job, _)| direct(job, None)).collect());
+        let mut reports = ask::leader(context, partition, request, SYNC_TIMEOUT).await?;
+        for index in 0..reports.len().min(jobs.len()) {
+            if reports[index].is_none() {
+                let (job, spec) = jobs[index];
+                let targets = targets_in(&spec.targets, partition, context.partition_count());
+                let request = SyncShares(vec![direct(
+                    job,
+                    Some(JobSpec {
+                        targets,
+                        ..spec.clone()
+                    }),
+                )]);
+                reports[index] = ask::leader(context, partition, request, SYNC_TIMEOUT)
+                    .await?
+                    .pop()
+                    .flatten();
+            }
+        }
+        Ok(reports)
+    }
+
+    /// Removes the jobs that ended long ago, except those whose failures an active job is to retry.
+    async fn forget_history(&self) -> Result<(), Refused> {
+        let (leadership, context) = (&self.leadership, &self.leadership.context);
+        if !context.cluster.may_drop_by_age() {
+            return Ok(());
+        }
+        let kept = Duration::from_secs(context.job_settings().job_history_seconds.into());
+        let before = leadership.now().saturating_sub(kept);
+        let old = leadership.read(move |reader| {
+            Ok((
+                reader.jobs_ended_before(before, FORGOTTEN_PER_ROUND)?,
+                reader.transfer_jobs()?,
+            ))
+        });
+        let (jobs, transfers) = old.await?;
+        for Job { id, number, .. } in jobs {
+            if self.specs.values().any(|spec| retried(spec) == Some(&id)) {
+                continue;
+            }
+            let request = RemoveShare(DropShare {
+                id: id.clone(),
+                number,
+            });
+            let partitions = (0..context.partition_count()).map(PartitionId);
+            try_join_all(
+                partitions.map(|partition| {
+                    ask::leader(context, partition, request.clone(), SYNC_TIMEOUT)
+                }),
+            )
+            .await?;
+            leadership
+                .propose(JobCommand::Catalog(CatalogCommand::Forget(id, number)))
+                .await?;
+        }
+        for transfer in transfers {
+            if transfer.ended_at.is_some_and(|ended| ended < before) {
+                leadership
+                    .propose(JobCommand::Catalog(CatalogCommand::ForgetTransfer(
+                        transfer.id,
+                    )))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn log(&self, before: &Job, after: &Job) {
+        let (hub, job, counts) = (self.leadership.context.hub.label(), &after.id, after.counts);
+        match &after.reason {
+            Some(reason) if before.reason.is_none() => {
+                tracing::warn!(%hub, %job, reason, "a rollout has stopped")
+            }
+            _ if after.has_ended() => {
+                tracing::info!(%hub, %job, status = after.status(), counts.succeeded, counts.failed, counts.canceled, "a job has ended");
+            }
+            _ if before.wave != after.wave => {
+                tracing::info!(%hub, %job, wave = after.wave + 1, "a rollout begins its next wave")
+            }
+            _ => {}
+        }
+    }
+
+    fn publish(&mut self, jobs: &[Job]) {
+        let label = (!jobs.is_empty()).then(|| self.leadership.context.hub.label());
+        if let Some(former) = self
+            .published
+            .take()
+            .filter(|former| Some(former) != label.as_ref())
+        {
+            set_active(former, 0, 0);
+        }
+        if let Some(label) = &label {
+            set_active(
+                label.clone(),
+                jobs.len(),
+                jobs.iter().filter(|job| job.is_paused).count(),
+            );
+        }
+        self.published = label;
+    }
+}
+
+impl Drop for Coordinator {
+    fn drop(&mut self) {
+        self.publish(&[]);
+    }
+}

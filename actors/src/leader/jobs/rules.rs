@@ -1,0 +1,432 @@
+//! Decides the next step of one target, from its record, its twin and its session.
+
+use std::time::Duration;
+
+use roost_model::job::{
+    JobAction, JobShare, JobSpec, LinkToken, MethodResponse, Rollout, ShareMode, TargetError,
+    TargetFault, TargetRecord, TargetState, with_links,
+};
+use roost_model::query::Program;
+use roost_model::twin::ValueRef;
+use roost_model::{Channel, ErrorCode, HubName, Limits, NodeId, PartitionId, Patch, Timestamp};
+use roost_partition::{SessionState, StepAction, TwinRow};
+
+use super::call::CallResult;
+use super::selection::Selection;
+use crate::wire::error::Refused;
+
+/// A target that is connected, but whose node cannot be reached or does not know it, is tried again after this time.
+pub(super) const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(2);
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// A job's specification, made ready for many targets.
+#[derive(Debug)]
+pub(super) struct Rules {
+    pub(super) spec: JobSpec,
+    pub(super) selection: Selection,
+    /// The defaults for a job without one.
+    rollout: Rollout,
+    succeed_when: Option<Program>,
+    fail_when: Option<Program>,
+}
+
+/// What holds for all targets of one round.
+#[derive(Debug)]
+pub(super) struct Moment {
+    pub(super) now: Timestamp,
+    pub(super) share: JobShare,
+    pub(super) partition: PartitionId,
+    pub(super) hub: HubName,
+    pub(super) limits: Limits,
+    pub(super) reachable: Vec<NodeId>,
+}
+
+/// What is known of one target.
+pub(super) struct Target<'a> {
+    pub(super) record: &'a TargetRecord,
+    /// None if its identity is gone.
+    pub(super) twin: Option<&'a TwinRow<'a>>,
+    pub(super) session: Option<&'a SessionState>,
+}
+
+#[derive(Debug)]
+pub(super) enum Decision {
+    /// Nothing until it changes, connects or is due.
+    Wait,
+    /// A pending target is to be looked at again then.
+    LookAgainAt(Timestamp),
+    /// An attempt can start. A method's comes with its payload.
+    Start(StepAction, Option<String>),
+    Step(StepAction),
+}
+
+/// Why a target cannot start now.
+enum Obstacle {
+    Offline,
+    /// It may at that time.
+    Until(Timestamp),
+    Never(TargetError),
+}
+
+impl Rules {
+    pub(super) fn new(spec: JobSpec) -> Result<Self, Refused> {
+        let rollout = spec.rollout.clone().unwrap_or_default();
+        let conditions = rollout.conditions(spec.source);
+        let [succeed_when, fail_when] =
+            conditions.map_err(|error| Refused::rejected(ErrorCode::ArgumentInvalid, error.0))?;
+        Ok(Self {
+            selection: Selection::new(spec.targets.clone(), spec.source)?,
+            spec,
+            rollout,
+            succeed_when,
+            fail_when,
+        })
+    }
+
+    /// The job's twin update for targets without links: its tags, and its desired properties.
+    pub(super) fn patches(&self, limits: &Limits) -> Result<[Option<Patch>; 2], TargetError> {
+        let JobAction::UpdateTwin { tags, desired } = &self.spec.action else {
+            return Ok([None, None]);
+        };
+        Ok([
+            patch(tags.as_deref(), limits)?,
+            patch(desired.as_deref(), limits)?,
+        ])
+    }
+
+    /// Whether the window is closed for every target.
+    pub(super) fn is_closed_for_all(&self, now: Timestamp) -> bool {
+        let shared = self
+            .rollout
+            .window
+            .as_ref()
+            .filter(|window| window.time_zone_tag.is_none());
+        shared.is_some_and(|window| window.is_open(now, None) == Some(false))
+    }
+
+    /// For a target that has not ended, and whose method this runner is not calling.
+    pub(super) fn decide(&self, moment: &Moment, target: &Target<'_>) -> Decision {
+        let (record, mode) = (target.record, moment.share.directive.mode);
+        if let TargetState::Calling { .. } = record.state {
+            let reason = "the partition's leader changed during the call";
+            return Decision::Step(self.after_call(
+                moment.now,
+                record,
+                CallResult::Unknown(reason),
+            ));
+        }
+        let Some(twin) = target
+            .twin
+            .filter(|twin| twin.generation() == record.generation)
+        else {
+            return end(TargetState::Failed, Some(TargetError::not_found()));
+        };
+        let holds =
+            |condition: &Option<Program>| condition.as_ref().is_some_and(|one| twin.matches(one));
+        if holds(&self.succeed_when) {
+            return end(TargetState::Completed, None);
+        }
+        match record.state {
+            _ if mode == ShareMode::Cancel => end(TargetState::Canceled, record.error.clone()),
+            TargetState::Awaiting {
+                reported_version, ..
+            } if twin.twin().reported_version > reported_version && holds(&self.fail_when) => {
+                let error = TargetError::new(TargetFault::ReportedFailure, "failWhen holds");
+                Decision::Step(self.fail(moment.now, record, error, None))
+            }
+            _ if mode == ShareMode::Expire => end(TargetState::Failed, Some(self.expiry(target))),
+            TargetState::Awaiting { deadline, .. } if deadline <= moment.now => {
+                let reason = format!(
+                    "succeedWhen did not hold within {} s",
+                    self.rollout.timeout_seconds
+                );
+                let error = record
+                    .error
+                    .clone()
+                    .unwrap_or(TargetError::new(TargetFault::TimedOut, reason));
+                Decision::Step(self.fail(moment.now, record, error, None))
+            }
+            TargetState::Pending => match self.start(moment, target, twin) {
+                Ok(start) => start,
+                Err(Obstacle::Offline) => Decision::Wait,
+                Err(Obstacle::Until(at)) => Decision::LookAgainAt(at),
+                Err(Obstacle::Never(error)) => end(TargetState::Failed, Some(error)),
+            },
+            TargetState::Retrying {
+                not_before,
+                due,
+                deadline,
+            } if not_before <= moment.now => {
+                self.retry(moment, target, twin, [not_before, due, deadline])
+            }
+            _ => Decision::Wait,
+        }
+    }
+
+    /// The step that follows a call. `record` is in the state `Calling`.
+    pub(super) fn after_call(
+        &self,
+        now: Timestamp,
+        record: &TargetRecord,
+        result: CallResult,
+    ) -> StepAction {
+        let awaiting = match (record.state, &self.succeed_when) {
+            (TargetState::Calling { reported_version }, Some(_)) => Some(TargetState::Awaiting {
+                deadline: now.saturating_add(self.rollout.timeout()),
+                reported_version,
+            }),
+            _ => None,
+        };
+        let (state, response, error) = match result {
+            CallResult::NotCalled if record.attempts <= 1 => {
+                return StepAction::Undo(TargetState::Pending);
+            }
+            CallResult::NotCalled => {
+                return StepAction::Undo(self.retrying(now.saturating_add(UNREACHABLE_BACKOFF)));
+            }
+            CallResult::Answered(response)
+                if response.status >= 400 && self.spec.rollout.is_some() =>
+            {
+                let reason = format!("the method answered with status {}", response.status);
+                return self.fail(
+                    now,
+                    record,
+                    TargetError::new(TargetFault::MethodFailed, reason),
+                    Some(response),
+                );
+            }
+            CallResult::TimedOut => {
+                let error = TargetError::new(
+                    TargetFault::GatewayTimeout,
+                    "the device did not answer in time",
+                );
+                return self.fail(now, record, error, None);
+            }
+            CallResult::Answered(response) => (TargetState::Completed, Some(response), None),
+            CallResult::Unknown(reason) => {
+                let reason = format!(
+                    "{reason}; the method may or may not have run, and is not called again"
+                );
+                (
+                    TargetState::Failed,
+                    None,
+                    Some(TargetError::new(TargetFault::OutcomeUnknown, reason)),
+                )
+            }
+        };
+        let state = awaiting.unwrap_or(state);
+        StepAction::Set {
+            state,
+            response,
+            error,
+        }
+    }
+
+    /// Time in which no retry may start does not count against its deadline.
+    fn retry(
+        &self,
+        moment: &Moment,
+        target: &Target<'_>,
+        twin: &TwinRow<'_>,
+        times: [Timestamp; 3],
+    ) -> Decision {
+        let ([not_before, due, deadline], now) = (times, moment.now);
+        let start = match moment.share.directive.mode {
+            ShareMode::Run => self.start(moment, target, twin),
+            _ => Err(Obstacle::Until(now.saturating_add(MINUTE))),
+        };
+        let (next, deadline) = match start {
+            Ok(start) => return start,
+            Err(Obstacle::Never(error)) => return end(TargetState::Failed, Some(error)),
+            Err(Obstacle::Offline) if deadline <= now => {
+                let offline = || {
+                    TargetError::new(
+                        TargetFault::DeviceNotOnline,
+                        "the device did not connect for its retry",
+                    )
+                };
+                return end(
+                    TargetState::Failed,
+                    Some(target.record.error.clone().unwrap_or_else(offline)),
+                );
+            }
+            Err(Obstacle::Offline) => (deadline, deadline),
+            Err(Obstacle::Until(at)) => {
+                (at, deadline.max(at.saturating_add(self.rollout.timeout())))
+            }
+        };
+        if now < due && due <= next {
+            return Decision::Wait;
+        }
+        let state = TargetState::Retrying {
+            not_before,
+            due: next,
+            deadline,
+        };
+        Decision::Step(StepAction::Set {
+            state,
+            response: None,
+            error: target.record.error.clone(),
+        })
+    }
+
+    fn start(
+        &self,
+        moment: &Moment,
+        target: &Target<'_>,
+        twin: &TwinRow<'_>,
+    ) -> Result<Decision, Obstacle> {
+        self.check_window(moment.now, twin)?;
+        let is_method = matches!(self.spec.action, JobAction::InvokeMethod { .. });
+        if self.spec.needs_connection() {
+            let session = target
+                .session
+                .filter(|one| !is_method || one.channels.contains(Channel::Methods));
+            if !moment
+                .reachable
+                .contains(&session.ok_or(Obstacle::Offline)?.node)
+            {
+                return Err(Obstacle::Until(
+                    moment.now.saturating_add(UNREACHABLE_BACKOFF),
+                ));
+            }
+        }
+        if is_method {
+            return Ok(Decision::Start(
+                StepAction::Call,
+                Some(self.with_links(moment, target.record)),
+            ));
+        }
+        let own = (!self.spec.files.is_empty()).then(|| self.with_links(moment, target.record));
+        let desired = patch(own.as_deref(), &moment.limits).map_err(Obstacle::Never)?;
+        let timeout = self.succeed_when.as_ref().map(|_| self.rollout.timeout());
+        Ok(Decision::Start(
+            StepAction::Patch { desired, timeout },
+            None,
+        ))
+    }
+
+    fn check_window(&self, now: Timestamp, twin: &TwinRow<'_>) -> Result<(), Obstacle> {
+        let Some(window) = &self.rollout.window else {
+            return Ok(());
+        };
+        let tag = window
+            .tag_path()
+            .and_then(|path| twin.twin().tags.lookup(path));
+        let is_open = match tag {
+            None => window.is_open(now, None),
+            Some(ValueRef::Text(zone)) => window.is_open(now, Some(zone)),
+            Some(_) => None,
+        };
+        match is_open {
+            Some(true) => Ok(()),
+            Some(false) => Err(Obstacle::Until(Timestamp::from_secs(
+                (now.as_secs() / 60 + 1) * 60,
+            ))),
+            None => {
+                let (path, value) = (
+                    window.time_zone_tag.as_deref().unwrap_or_default(),
+                    serde_json::json!(tag),
+                );
+                let reason = format!(
+                    "{path} is {:.80}: expected an IANA name such as Europe/Berlin",
+                    value.to_string()
+                );
+                Err(Obstacle::Never(TargetError::new(
+                    TargetFault::UnknownTimeZone,
+                    reason,
+                )))
+            }
+        }
+    }
+
+    fn with_links(&self, moment: &Moment, record: &TargetRecord) -> String {
+        let target = (moment.partition, moment.share.number, record.generation);
+        let expires_at = link_expiry(&self.spec, moment.now);
+        with_links(self.spec.action.template(), |name| {
+            let (index, file) = (0..)
+                .zip(&self.spec.files)
+                .find(|(_, file)| file.name.as_str() == name)?;
+            Some(
+                LinkToken::new(&self.spec.link_key, target, index, expires_at)
+                    .link(&moment.hub, file),
+            )
+        })
+    }
+
+    /// Ends an attempt that has failed, with a retry if one is allowed.
+    fn fail(
+        &self,
+        now: Timestamp,
+        record: &TargetRecord,
+        error: TargetError,
+        response: Option<MethodResponse>,
+    ) -> StepAction {
+        let may_retry =
+            record.attempts <= self.rollout.retries && error.fault != TargetFault::OutcomeUnknown;
+        let delay = Duration::from_secs(self.rollout.retry_delay_seconds.into());
+        let state = if may_retry {
+            self.retrying(now.saturating_add(delay))
+        } else {
+            TargetState::Failed
+        };
+        StepAction::Set {
+            state,
+            response,
+            error: Some(error),
+        }
+    }
+
+    fn retrying(&self, at: Timestamp) -> TargetState {
+        TargetState::Retrying {
+            not_before: at,
+            due: at,
+            deadline: at.saturating_add(self.rollout.timeout()),
+        }
+    }
+
+    /// The error of a target that is unfinished at the job's time limit.
+    fn expiry(&self, target: &Target<'_>) -> TargetError {
+        let is_method = matches!(self.spec.action, JobAction::InvokeMethod { .. });
+        let is_online = target
+            .session
+            .is_some_and(|one| !is_method || one.channels.contains(Channel::Methods));
+        let was_offline = target.record.attempts == 0 && self.spec.needs_connection() && !is_online;
+        target
+            .record
+            .error
+            .clone()
+            .unwrap_or_else(|| match was_offline {
+                true => TargetError::new(
+                    TargetFault::DeviceNotOnline,
+                    "the device was not online before the job's time limit",
+                ),
+                false => TargetError::new(
+                    TargetFault::TimedOut,
+                    "the job reached its time limit first",
+                ),
+            })
+    }
+}
+
+/// When a link that is made now expires.
+pub(super) fn link_expiry(spec: &JobSpec, now: Timestamp) -> Timestamp {
+    let seconds = spec
+        .rollout
+        .as_ref()
+        .map_or(Rollout::default().link_seconds, |one| one.link_seconds);
+    now.saturating_add(Duration::from_secs(seconds.into()))
+}
+
+fn patch(json: Option<&str>, limits: &Limits) -> Result<Option<Patch>, TargetError> {
+    JobAction::patch(json, limits)
+        .map_err(|error| TargetError::new(TargetFault::TwinUpdateRefused, error.0))
+}
+
+fn end(state: TargetState, error: Option<TargetError>) -> Decision {
+    Decision::Step(StepAction::Set {
+        state,
+        response: None,
+        error,
+    })
+}

@@ -1,0 +1,340 @@
+//! Does a partition's share of each job.
+//!
+//! ```text
+//!  change feed ───┐
+//!  due targets ───┼─► examine ─► steps ─► log ─► calls ─► their results ─► log
+//!  passes ────────┘      └─► ready, until the allowance has room
+//! ```
+//!
+//! A runner holds a few pages at most, however many targets there are. All that it knows is in the rows, so after an
+//! error or a change of leader a new one begins with a pass over the unfinished targets.
+
+mod batch;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::job::{JobShare, TargetRecord};
+use roost_model::{Identity, Timestamp};
+use roost_partition::{AddTargets, ChangeFeed, JobCommand, Reader};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep};
+
+use super::call::CallResult;
+use super::rules::Rules;
+use crate::leader::Leadership;
+use crate::node::jobs::targets_ended;
+use crate::wire::error::{Refused, damaged};
+
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+const RESTART_BACKOFF: Duration = Duration::from_millis(500);
+/// Targets that one entry moves, and bytes of twin updates in it.
+const BATCH_TARGETS: usize = 256;
+const BATCH_BYTES: usize = 256 << 10;
+/// Targets that are kept ready, and calls that are open, for one job in one partition.
+const MAX_READY: usize = 1024;
+const MAX_CALLS: usize = 1024;
+/// Repeated passes over the pending targets take at most one part in so many of the time.
+const PASS_DUTY_CYCLE: u32 = 10;
+/// Scans for due targets overlap by this time, because clocks may be set back a little.
+const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
+
+struct Runner {
+    leadership: Leadership,
+    rules: Arc<Rules>,
+    share: JobShare,
+    feed: Option<ChangeFeed>,
+    /// Pending targets that could start when they were examined.
+    ready: VecDeque<Identity>,
+    pending: Pass,
+    running: Pass,
+    /// Finds the devices that have joined a continuous job unseen.
+    joining: Pass,
+    /// When the pending targets are to be passed over again.
+    look_again_at: Option<Timestamp>,
+    /// No running target is due before this.
+    due_from: Timestamp,
+    calls: JoinSet<(Identity, TargetRecord, CallResult)>,
+    /// The targets whose calls are open, or whose results are not logged yet.
+    calling: BTreeSet<Identity>,
+}
+
+/// A scan that is done page by page.
+#[derive(Debug, Default)]
+struct Pass {
+    cursor: Option<Vec<u8>>,
+    /// Whether another one is to follow.
+    is_wanted: bool,
+    /// The time that the last one has spent on its pages, and when it ended.
+    took: Duration,
+    ended: Option<Instant>,
+}
+
+/// Duty: keeps one runner for each share with work left.
+pub(crate) async fn run_shares(leadership: Leadership) {
+    let mut directives = leadership.state.jobs.directives.subscribe();
+    let (mut tasks, mut runners) = (JoinSet::new(), BTreeMap::<u64, AbortHandle>::new());
+    loop {
+        runners.retain(|_, task| !task.is_finished());
+        let shares = leadership.read(Reader::open_job_shares).await;
+        for share in shares.iter().flatten() {
+            runners
+                .entry(share.number)
+                .or_insert_with(|| tasks.spawn(run_share(leadership.clone(), share.clone())));
+        }
+        tokio::select! {
+            biased;
+            Some(_) = tasks.join_next() => {}
+            _ = directives.changed() => {}
+            () = sleep(RESTART_BACKOFF), if shares.is_err() => {}
+        }
+    }
+}
+
+async fn run_share(leadership: Leadership, share: JobShare) {
+    let (id, number) = (share.id.clone(), share.number);
+    let result = async { Runner::open(leadership.clone(), share).await?.run().await }.await;
+    leadership.state.jobs.demand.lock().remove(&number);
+    if let Err(refused) = result {
+        tracing::debug!(job = %id, ?refused, "a job's runner starts again");
+        sleep(RESTART_BACKOFF).await;
+    }
+}
+
+impl Runner {
+    async fn open(leadership: Leadership, share: JobShare) -> Result<Runner, Refused> {
+        let id = share.id.clone();
+        let spec = leadership
+            .read(move |reader| reader.job_share_spec(&id))
+            .await?;
+        let rules = Rules::new(spec.ok_or(Refused::Unknown)?)?;
+        let needs_connection = rules.spec.needs_connection();
+        let feed = (needs_connection || share.is_continuous)
+            .then(|| leadership.reader().follow_changes(needs_connection));
+        leadership.barrier().await?;
+        let mut runner = Runner {
+            leadership,
+            rules: Arc::new(rules),
+            share,
+            feed,
+            ready: VecDeque::new(),
+            pending: Pass::default(),
+            running: Pass::default(),
+            joining: Pass::default(),
+            look_again_at: None,
+            due_from: Timestamp(0),
+            calls: JoinSet::new(),
+            calling: BTreeSet::new(),
+        };
+        runner.want_all_passes();
+        Ok(runner)
+    }
+
+    async fn run(mut self) -> Result<(), Refused> {
+        let mut directives = self.leadership.state.jobs.directives.subscribe();
+        while self.refresh()? {
+            let has_worked = self.round().await?;
+            self.leadership
+                .state
+                .jobs
+                .demand
+                .lock()
+                .insert(self.share.number, self.ready.len() as u64);
+            if has_worked {
+                continue;
+            }
+            tokio::select! {
+                biased;
+                Some(result) = self.calls.join_next() => {
+                    self.log_results(vec![result.map_err(|_| Refused::Unknown)?]).await?;
+                }
+                _ = directives.changed() => {}
+                () = sleep(IDLE_INTERVAL) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the share again. False once there is nothing left to do.
+    fn refresh(&mut self) -> Result<bool, Refused> {
+        let share = self
+            .leadership
+            .reader()
+            .job_share(&self.share.id)
+            .map_err(damaged)?;
+        let Some(share) = share.filter(|share| share.number == self.share.number) else {
+            return Ok(false);
+        };
+        targets_ended(
+            &self.leadership.context.hub,
+            self.share.counts,
+            share.counts,
+        );
+        if share.directive.mode != self.share.directive.mode {
+            self.running.is_wanted = true;
+            if !share.directive.mode.is_open() {
+                (self.pending, self.ready) = (Pass::default(), VecDeque::new());
+                self.pending.is_wanted = true;
+            }
+        }
+        self.share = share;
+        Ok(!self.share.is_done())
+    }
+
+    /// Takes one page from each source of work. False if there was none.
+    async fn round(&mut self) -> Result<bool, Refused> {
+        let mode = self.share.directive.mode;
+        // All targets are selected first, so that the job's own updates cannot change its set.
+        if let Some(after) = self.share.cursor.clone().filter(|_| mode.is_open()) {
+            return self.select(after, true).await.map(|_| true);
+        }
+        let mut has_worked = self.log_results(Vec::new()).await?;
+        if self.feed.as_ref().is_some_and(ChangeFeed::take_overflow) {
+            self.want_all_passes();
+        }
+        if let Some(after) = self.joining.next_page(true).filter(|_| mode.is_open()) {
+            let (begun, cursor) = (Instant::now(), self.select(after, false).await?);
+            self.joining.advance(cursor, begun);
+            has_worked = true;
+        }
+        let changed = self.feed.as_ref().map(|feed| feed.take(self.capacity()));
+        let changed = changed.unwrap_or_default();
+        has_worked |= !changed.is_empty();
+        self.examine(changed).await?;
+        has_worked |= self.examine_running().await?;
+        let room = usize::try_from(self.share.room()).unwrap_or(usize::MAX);
+        let count = room.min(self.capacity()).min(self.ready.len());
+        let startable = Vec::from_iter(self.ready.drain(..count));
+        has_worked |= count > 0;
+        self.examine(startable).await?;
+        Ok(self.examine_pending().await? || has_worked)
+    }
+
+    /// Adds a page of targets, and gives the next cursor. Only the first selection logs its cursor.
+    async fn select(&mut self, after: Vec<u8>, is_first: bool) -> Result<Option<Vec<u8>>, Refused> {
+        let (rules, id) = (Arc::clone(&self.rules), self.share.id.clone());
+        let page = self.leadership.read(move |reader| {
+            let (mut found, cursor) = rules.selection.page(reader, &after)?;
+            found
+                .retain(|target| is_first || matches!(reader.target_record(&id, target), Ok(None)));
+            Ok((found, cursor))
+        });
+        let (identities, cursor) = page.await?;
+        if is_first || !identities.is_empty() {
+            self.add_targets(identities, cursor.clone().filter(|_| is_first))
+                .await?;
+            self.pending.is_wanted = true;
+        }
+        Ok(cursor)
+    }
+
+    async fn add_targets(
+        &self,
+        identities: Vec<Identity>,
+        cursor: Option<Vec<u8>>,
+    ) -> Result<(), Refused> {
+        let add = AddTargets {
+            id: self.share.id.clone(),
+            number: self.share.number,
+            identities,
+            cursor,
+        };
+        self.leadership
+            .propose_batch(JobCommand::AddTargets(add))
+            .await
+            .map(drop)
+    }
+
+    /// Examines the running targets that are due, or else a page of a pass over all of them.
+    async fn examine_running(&mut self) -> Result<bool, Refused> {
+        let (id, most, now) = (
+            self.share.id.clone(),
+            self.capacity(),
+            self.leadership.now(),
+        );
+        if most == 0 || self.share.counts.running == 0 {
+            return Ok(false);
+        }
+        let (pass, from, begun) = (self.running.next_page(false), self.due_from, Instant::now());
+        let is_pass = pass.is_some();
+        let page = self.leadership.read(move |reader| match pass {
+            Some(after) => reader.running_targets(&id, Timestamp(0)..=Timestamp::MAX, &after, most),
+            None => reader.running_targets(&id, from..=now, &[], most),
+        });
+        let (targets, cursor) = page.await?;
+        if is_pass {
+            self.running.advance(cursor, begun);
+        } else if targets.is_empty() {
+            self.due_from = now.saturating_sub(CLOCK_OVERLAP);
+        }
+        Ok(self.examine(targets).await? || is_pass)
+    }
+
+    async fn examine_pending(&mut self) -> Result<bool, Refused> {
+        let (id, most, now) = (
+            self.share.id.clone(),
+            self.capacity(),
+            self.leadership.now(),
+        );
+        self.pending.is_wanted |= self.look_again_at.take_if(|at| *at <= now).is_some();
+        let is_open = self.share.directive.mode.is_open();
+        let is_blocked =
+            is_open && (self.ready.len() + most > MAX_READY || self.rules.is_closed_for_all(now));
+        if most == 0 || is_blocked || self.share.counts.pending == 0 {
+            return Ok(false);
+        }
+        let Some(after) = self.pending.next_page(is_open) else {
+            return Ok(false);
+        };
+        let begun = Instant::now();
+        let (targets, cursor) = self
+            .leadership
+            .read(move |reader| reader.pending_targets(&id, &after, most))
+            .await?;
+        let has_logged = self.examine(targets).await?;
+        // Only looking in vain counts against the duty cycle.
+        self.pending
+            .advance(cursor, if has_logged { Instant::now() } else { begun });
+        Ok(true)
+    }
+
+    /// How many targets may be examined at once, each of which may start.
+    fn capacity(&self) -> usize {
+        let by_size = BATCH_BYTES / self.rules.spec.action.template().len().max(1);
+        by_size
+            .clamp(1, BATCH_TARGETS)
+            .min(MAX_CALLS.saturating_sub(self.calling.len()))
+    }
+
+    fn want_all_passes(&mut self) {
+        (self.pending.is_wanted, self.running.is_wanted) = (true, true);
+        self.joining.is_wanted = self.share.is_continuous && self.share.cursor.is_none();
+    }
+
+    fn look_again(&mut self, at: Timestamp) {
+        self.look_again_at = Some(self.look_again_at.map_or(at, |earlier| earlier.min(at)));
+    }
+}
+
+impl Pass {
+    /// The cursor of the next page, if a pass is under way or may begin.
+    fn next_page(&mut self, is_paced: bool) -> Option<Vec<u8>> {
+        let has_rested = self
+            .ended
+            .is_none_or(|ended| ended.elapsed() >= self.took * PASS_DUTY_CYCLE);
+        if self.cursor.is_none() && self.is_wanted && (has_rested || !is_paced) {
+            *self = Pass {
+                cursor: Some(Vec::new()),
+                ..Pass::default()
+            };
+        }
+        self.cursor.clone()
+    }
+
+    fn advance(&mut self, cursor: Option<Vec<u8>>, begun: Instant) {
+        self.took += begun.elapsed();
+        self.ended = cursor.is_none().then(Instant::now);
+        self.cursor = cursor;
+    }
+}

@@ -1,0 +1,133 @@
+//! The settings and metrics of jobs, and the hub's configurations as this node knows them.
+
+use std::collections::BTreeMap;
+
+use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
+use parking_lot::Mutex;
+use roost_cluster::{Hub, MetaState};
+use roost_model::document::{
+    ConfigurationRemovals, DeviceConfiguration, DocumentKey, DocumentKind, JobSettings, Layering,
+    StoredDocument,
+};
+use roost_model::job::{JobCounts, JobId, JobSpec, JobTargets};
+use roost_model::{PartitionId, UnitId, partition_of};
+use tokio::time::Instant;
+
+use super::Context;
+
+const ACTIVE: &str = "roost_jobs_active";
+const PAUSED: &str = "roost_jobs_paused";
+const TARGETS: &str = "roost_job_targets_total";
+const RECONCILED: &str = "roost_configuration_updates_total";
+
+/// The catalog of jobs is in this partition, whose leader is the coordinator.
+pub(crate) const CATALOG: PartitionId = PartitionId(0);
+
+/// The results of configurations' custom metrics by their queries, with the time of each.
+pub(crate) type MetricCache = Mutex<BTreeMap<String, (Instant, u64)>>;
+
+pub(super) fn describe_metrics() {
+    describe_gauge!(
+        ACTIVE,
+        Unit::Count,
+        "jobs that are queued or running, at the coordinator"
+    );
+    describe_gauge!(PAUSED, Unit::Count, "those of them that are paused");
+    describe_counter!(
+        TARGETS,
+        Unit::Count,
+        "targets of jobs that have ended at this leader"
+    );
+    describe_counter!(
+        RECONCILED,
+        Unit::Count,
+        "twins that this leader has brought to their configurations"
+    );
+}
+
+pub(crate) fn set_active(hub: String, active: usize, paused: usize) {
+    gauge!(ACTIVE, "hub" => hub.clone()).set(active as f64);
+    gauge!(PAUSED, "hub" => hub).set(paused as f64);
+}
+
+/// Counts the targets that have ended between two readings of a share.
+pub(crate) fn targets_ended(hub: &Hub, before: JobCounts, after: JobCounts) {
+    let outcomes = [
+        (
+            "completed",
+            after.succeeded.saturating_sub(before.succeeded),
+        ),
+        ("failed", after.failed.saturating_sub(before.failed)),
+        ("canceled", after.canceled.saturating_sub(before.canceled)),
+    ];
+    for (outcome, count) in outcomes.into_iter().filter(|(_, count)| *count > 0) {
+        counter!(TARGETS, "hub" => hub.label(), "outcome" => outcome).increment(count);
+    }
+}
+
+pub(crate) fn twins_reconciled(hub: &Hub, count: usize) {
+    counter!(RECONCILED, "hub" => hub.label()).increment(count as u64);
+}
+
+/// A hub's configurations by id.
+pub(crate) fn stored_configurations(
+    meta: &MetaState,
+    hub: UnitId,
+) -> impl Iterator<Item = (&str, &StoredDocument)> {
+    let documents = meta.documents.get(&hub).into_iter();
+    documents.flat_map(|all| all.of_kind(DocumentKind::DeviceConfiguration))
+}
+
+/// None if one of them cannot be read, which must not count as its deletion.
+pub(crate) fn layering(meta: &MetaState, hub: UnitId) -> Option<Layering> {
+    let all = stored_configurations(meta, hub)
+        .map(|(id, stored)| Some((id.to_owned(), stored.read::<DeviceConfiguration>().ok()?)));
+    let removals = meta.document(hub, &DocumentKey::of::<ConfigurationRemovals>(""));
+    let removals = removals
+        .map(StoredDocument::read::<ConfigurationRemovals>)
+        .transpose()
+        .ok()?;
+    Some(Layering::new(
+        all.collect::<Option<_>>()?,
+        removals.unwrap_or_default().0,
+    ))
+}
+
+/// The targets that one partition has to know of.
+pub(crate) fn targets_in(targets: &JobTargets, partition: PartitionId, count: u16) -> JobTargets {
+    match targets {
+        JobTargets::Devices(all) => {
+            let own = all
+                .iter()
+                .filter(|device| partition_of(device, count) == partition);
+            JobTargets::Devices(own.cloned().collect())
+        }
+        other => other.clone(),
+    }
+}
+
+/// The job that a spec retries, if any.
+pub(crate) fn retried(spec: &JobSpec) -> Option<&JobId> {
+    match &spec.targets {
+        JobTargets::FailedOf(id) => Some(id),
+        _ => None,
+    }
+}
+
+impl Context {
+    pub(crate) fn job_settings(&self) -> JobSettings {
+        let meta = self.meta.borrow();
+        let stored = meta.document(self.hub.id(), &DocumentKey::of::<JobSettings>(""));
+        stored
+            .and_then(|stored| stored.read().ok())
+            .unwrap_or_default()
+    }
+}
+
+/// The downloads by link of one hub at this node.
+#[derive(Debug, Default)]
+pub(crate) struct Downloads {
+    pub(crate) open: u32,
+    /// The time up to which their rate is used up.
+    pub(crate) paced_until: Option<tokio::time::Instant>,
+}

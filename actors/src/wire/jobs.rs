@@ -1,0 +1,104 @@
+//! Requests about jobs and configurations.
+
+use bincode::{Decode, Encode};
+use roost_model::file::FileName;
+use roost_model::job::{Job, JobId, JobSpec, JobTargets, LinkToken, TransferJob};
+use roost_model::query::Source;
+use roost_model::{Identity, Patch};
+use roost_partition::{CatalogCommand, DirectShare, DropShare};
+
+/// To the coordinator, which leads partition 0.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ChangeCatalog(pub(crate) CatalogCommand);
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) enum CatalogAnswer {
+    Done,
+    Job(Box<Job>),
+    Transfer(Box<TransferJob>),
+}
+
+/// A job with what it does.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct JobView {
+    pub job: Job,
+    pub spec: JobSpec,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadJob(pub(crate) JobId);
+
+/// The newest jobs whose numbers are below `before`, as many as fit one answer.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListJobs {
+    pub(crate) before: u64,
+    pub(crate) most: u32,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListTransfers;
+
+/// The files to which unfinished jobs hand out links.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListJobFiles;
+
+/// Logs the directives that are newer than a partition's, and asks for its reports. `None` stands for no share.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct SyncShares(pub(crate) Vec<DirectShare>);
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RemoveShare(pub(crate) DropShare);
+
+/// Counts a page of the targets that a job or configuration would have.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct PreviewTargets {
+    pub(crate) targets: JobTargets,
+    pub(crate) source: Source,
+    pub(crate) tags: Option<Patch>,
+    pub(crate) desired: Option<Patch>,
+    pub(crate) after: Vec<u8>,
+}
+
+/// The result of a dry run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Preview {
+    pub devices: u64,
+    pub connected: u64,
+    /// Those that do not exist, or whose twins have no room.
+    pub refused: u64,
+    /// Up to twenty of them.
+    pub sample: Vec<Identity>,
+    /// The running totals of a rollout's waves.
+    pub waves: Vec<u64>,
+}
+
+/// Asks for the file that a link names.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct OpenLink(pub(crate) LinkToken);
+
+/// Asks for a new link for a target.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RenewLink {
+    pub(crate) job: JobId,
+    pub(crate) identity: Identity,
+    pub(crate) file: FileName,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CountConfigurations;
+
+/// Reads the configurations that match an identity, with its twin.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadAppliedConfigurations(pub(crate) Identity);
+
+impl Preview {
+    const SAMPLE: usize = 20;
+
+    pub(crate) fn add(&mut self, other: Preview) {
+        self.devices += other.devices;
+        self.connected += other.connected;
+        self.refused += other.refused;
+        self.sample.extend(other.sample);
+        self.sample.truncate(Self::SAMPLE);
+    }
+}

@@ -1,0 +1,198 @@
+//! The bodies of `/configurations`.
+//!
+//! Source: IoT Hub developer guide, "Automatic IoT device and module management".
+
+use std::collections::BTreeMap;
+
+use roost_actors::client::{ConfigurationDraft, ConfigurationView};
+use roost_model::document::ConfigurationCounts;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use crate::error::ApiError;
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ConfigurationRequest {
+    /// If it is given, it must be the id in the path.
+    pub(crate) id: Option<String>,
+    schema_version: Option<String>,
+    labels: Option<BTreeMap<String, String>>,
+    /// An update may leave it out, and cannot change it.
+    content: Option<ConfigurationContent>,
+    /// On tags, reported properties or the id; `*` for all, empty for none.
+    target_condition: Option<String>,
+    /// The higher one wins a path, and of equal ones the newer.
+    priority: Option<i32>,
+    metrics: Option<ConfigurationMetrics>,
+    /// Only in the file of an import job: `delete` deletes it.
+    #[schema(ignore)]
+    pub(crate) import_mode: Option<String>,
+}
+
+/// One of these, with keys such as `properties.desired.interval`.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct ConfigurationContent {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<serde_json::Value>)]
+    device_content: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<serde_json::Value>)]
+    module_content: Option<Box<RawValue>>,
+    /// IoT Edge deployments are refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<serde_json::Value>)]
+    modules_content: Option<Box<RawValue>>,
+}
+
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+struct ConfigurationMetrics {
+    #[serde(skip_deserializing)]
+    results: BTreeMap<String, u64>,
+    queries: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Configuration)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ConfigurationDocument {
+    id: String,
+    schema_version: String,
+    labels: BTreeMap<String, String>,
+    content: ConfigurationContent,
+    target_condition: String,
+    created_time_utc: String,
+    last_updated_time_utc: String,
+    priority: i32,
+    /// `targetedCount` and `appliedCount`; Roost's own `refusedCount`, for twins that have no room.
+    system_metrics: ConfigurationMetrics,
+    /// A result is the number of its query's rows, and at most ten seconds old. Lists have none.
+    metrics: ConfigurationMetrics,
+    pub(crate) etag: String,
+}
+
+impl ConfigurationRequest {
+    /// Errors: ArgumentInvalid, with the field.
+    pub(crate) fn into_draft(self, id: &str) -> Result<ConfigurationDraft, ApiError> {
+        if self
+            .id
+            .is_some_and(|given| !given.is_empty() && given != id)
+        {
+            return Err(ApiError::invalid("id must be the id in the path"));
+        }
+        // The C# SDK sends the kinds that are not used as empty objects.
+        let filled = |raw: Option<Box<RawValue>>| {
+            let text = raw?.get().to_owned();
+            text.contains('"').then_some(text)
+        };
+        let content = self.content.unwrap_or_default();
+        let kinds = [
+            content.device_content,
+            content.module_content,
+            content.modules_content,
+        ];
+        let content = match kinds.map(filled) {
+            [None, None, None] => None,
+            [Some(content), None, None] => Some((false, content)),
+            [None, Some(content), None] => Some((true, content)),
+            [_, _, Some(_)] => {
+                return Err(ApiError::invalid(
+                    "modulesContent is not supported: the hub has no IoT Edge deployments",
+                ));
+            }
+            _ => {
+                return Err(ApiError::invalid(
+                    "content must have deviceContent or moduleContent, not both",
+                ));
+            }
+        };
+        Ok(ConfigurationDraft {
+            schema_version: self.schema_version,
+            labels: self.labels.unwrap_or_default(),
+            content,
+            target_condition: self.target_condition.unwrap_or_default(),
+            priority: self.priority.unwrap_or_default(),
+            metrics: self
+                .metrics
+                .and_then(|metrics| metrics.queries)
+                .unwrap_or_default(),
+        })
+    }
+}
+
+impl ConfigurationDocument {
+    /// `counts` are by instance; `results` are those of its custom metrics.
+    pub(crate) fn new(
+        view: ConfigurationView,
+        counts: &BTreeMap<u64, ConfigurationCounts>,
+        results: BTreeMap<String, u64>,
+    ) -> Self {
+        let ConfigurationView {
+            id,
+            etag,
+            configuration,
+        } = view;
+        let (mut content, raw) = (
+            ConfigurationContent::default(),
+            RawValue::from_string(configuration.content).ok(),
+        );
+        let select = if configuration.is_for_modules {
+            content.module_content = raw;
+            "SELECT deviceId, moduleId FROM devices.modules"
+        } else {
+            content.device_content = raw;
+            "SELECT deviceId FROM devices"
+        };
+        let counts = counts
+            .get(&configuration.instance)
+            .copied()
+            .unwrap_or_default();
+        let status = format!("configurations.[[{id}]].status");
+        let system = [
+            (
+                "targetedCount",
+                counts.targeted,
+                format!("IS_DEFINED({status})"),
+            ),
+            (
+                "appliedCount",
+                counts.applied,
+                format!("{status} = 'Applied'"),
+            ),
+            (
+                "refusedCount",
+                counts.refused,
+                format!("{status} = 'Refused'"),
+            ),
+        ];
+        let queries = system.iter().map(|(name, _, condition)| {
+            ((*name).to_owned(), format!("{select} WHERE {condition}"))
+        });
+        Self {
+            id,
+            schema_version: configuration
+                .schema_version
+                .unwrap_or_else(|| "1.0".to_owned()),
+            labels: configuration.labels,
+            content,
+            target_condition: configuration.target_condition,
+            created_time_utc: configuration.created_at.to_iso(),
+            last_updated_time_utc: configuration.updated_at.to_iso(),
+            priority: configuration.priority,
+            system_metrics: ConfigurationMetrics {
+                results: system
+                    .iter()
+                    .map(|(name, count, _)| ((*name).to_owned(), *count))
+                    .collect(),
+                queries: Some(queries.collect()),
+            },
+            metrics: ConfigurationMetrics {
+                results,
+                queries: Some(configuration.metrics),
+            },
+            etag: etag.to_string(),
+        }
+    }
+}

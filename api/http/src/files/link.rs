@@ -1,0 +1,73 @@
+//! Serves the links that jobs hand to devices: `/files/d/{token}`, without any header.
+
+use actix_web::body::SizedStream;
+use actix_web::http::{Method, StatusCode, header};
+use actix_web::{HttpRequest, HttpResponse, ResponseError as _};
+use futures::{StreamExt as _, stream};
+use roost_model::job::LinkToken;
+
+use super::range;
+use crate::call::Call;
+use crate::error::{ApiError, FileFailure};
+use crate::params::Params;
+
+const RETRY_AFTER_SECONDS: u16 = 10;
+
+/// The link in a request to `/files/{path}`. A device named `d` reads its uploads with a query, and a link has none.
+pub(crate) fn link_token(request: &HttpRequest, params: &Params) -> Option<LinkToken> {
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    let token = params.get("path").strip_prefix("d/")?.parse().ok();
+    token.filter(|_| is_read && !request.query_string().contains("sig="))
+}
+
+/// The file or a range of it. A download that has begun outlives the link.
+pub(crate) async fn download_link(
+    call: &Call,
+    token: LinkToken,
+) -> Result<HttpResponse, FileFailure> {
+    let file = call.hub().open_link(token).await?;
+    let digest = file
+        .headers
+        .sha256
+        .unwrap_or_default()
+        .map(|byte| format!("{byte:02x}"));
+    let (etag, size) = (format!("\"{}\"", digest.concat()), file.content.size);
+    let text = |name| {
+        call.headers()
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+    };
+    let is_head = call.request.method() == Method::HEAD;
+    let asked = text(header::RANGE)
+        .filter(|_| !is_head && text(header::IF_RANGE).is_none_or(|tag| tag == etag));
+    let range = asked
+        .map(|asked| range::parse(asked, size))
+        .transpose()?
+        .flatten();
+    let mut response = HttpResponse::Ok();
+    response
+        .insert_header((header::ETAG, etag))
+        .insert_header((header::ACCEPT_RANGES, "bytes"))
+        .insert_header((header::CONTENT_TYPE, "application/octet-stream"));
+    if let Some(range) = &range {
+        let bounds = format!("bytes {}-{}/{size}", range.start, range.end - 1);
+        response
+            .status(StatusCode::PARTIAL_CONTENT)
+            .insert_header((header::CONTENT_RANGE, bounds));
+    }
+    let range = range.unwrap_or(0..size);
+    let bytes = match is_head || range.is_empty() {
+        true => Ok(stream::empty().boxed()),
+        false => call.hub().download(&file, range.clone()).await,
+    };
+    Ok(match bytes {
+        Ok(bytes) => response.body(SizedStream::new(range.end - range.start, bytes)),
+        Err(error) => {
+            let mut refusal = ApiError::from(error).error_response();
+            refusal
+                .headers_mut()
+                .insert(header::RETRY_AFTER, RETRY_AFTER_SECONDS.into());
+            refusal
+        }
+    })
+}

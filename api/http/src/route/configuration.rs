@@ -1,0 +1,161 @@
+//! `/configurations`: desired properties for every device or module that meets a condition.
+
+use std::collections::BTreeMap;
+
+use actix_web::http::StatusCode;
+use roost_model::document::DeviceConfiguration;
+use roost_model::query::{Query, Source};
+use roost_model::{Identity, Precondition};
+use serde::Deserialize;
+use serde_json::json;
+use utoipa::ToSchema;
+
+use super::job::document::preview_document;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::dto::configuration::{ConfigurationDocument, ConfigurationRequest};
+use crate::headers;
+use crate::respond::{self, Answer};
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct ConfigurationQueries {
+    target_condition: Option<String>,
+    custom_metric_queries: Option<BTreeMap<String, String>>,
+}
+
+/// Lists configurations by id, without the results of their custom metrics.
+#[utoipa::path(get, path = "/configurations", tag = "service", operation_id = "listConfigurations",
+    params(("top" = Option<u64>, Query, description = "All by default")),
+    responses(
+        (status = 200, body = Vec<ConfigurationDocument>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let top = call
+        .query
+        .number("top", 0..=u32::MAX.into(), u32::MAX.into())?;
+    let counts = call.hub().configuration_counts().await?;
+    let views = call
+        .hub()
+        .device_configurations()
+        .into_iter()
+        .take(top as usize);
+    let documents = views.map(|view| ConfigurationDocument::new(view, &counts, BTreeMap::new()));
+    respond::document(&Vec::from_iter(documents))
+}
+
+/// Reads a configuration with its metrics.
+#[utoipa::path(get, path = "/configurations/{id}", tag = "service", operation_id = "getConfiguration",
+    params(("id" = String, Path, description = "Configuration id, in lower case")),
+    responses(
+        (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let view = call.hub().device_configuration(call.params.get("id"))?;
+    let mut results = BTreeMap::new();
+    for (name, query) in &view.configuration.metrics {
+        results.insert(name.clone(), call.hub().configuration_metric(query).await?);
+    }
+    let document =
+        ConfigurationDocument::new(view, &call.hub().configuration_counts().await?, results);
+    respond::tagged(StatusCode::OK, &document.etag, &document)
+}
+
+/// Creates a configuration, or with `If-Match` updates all of it but its content.
+#[utoipa::path(put, path = "/configurations/{id}", tag = "service", operation_id = "putConfiguration",
+    params(("id" = String, Path, description = "Configuration id, in lower case"),
+        ("If-Match" = Option<String>, Header, description = "An entity tag or `*`, for an update"),
+        ("dryRun" = Option<bool>, Query, description = "Roost's own: counts the targets, and stores nothing")),
+    request_body = ConfigurationRequest,
+    responses(
+        (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let request: ConfigurationRequest = call.json_to_pass_on().await?;
+    let (hub, id) = (call.hub(), call.params.get("id"));
+    let draft = request.into_draft(id)?;
+    if call.query.flag("dryRun")? {
+        Record::set_details(&call.request, "dry run");
+        return respond::document(&preview_document(
+            &hub.preview_device_configuration(id, &draft).await?,
+        ));
+    }
+    let view = hub
+        .put_device_configuration(id, &draft, precondition(&call))
+        .await?;
+    // It is stored, so a partition without a leader must not fail the request.
+    let counts = hub.configuration_counts().await.unwrap_or_default();
+    let document = ConfigurationDocument::new(view, &counts, BTreeMap::new());
+    respond::tagged(StatusCode::OK, &document.etag, &document)
+}
+
+/// Deletes a configuration. Its paths go to the next one that has them, and otherwise stay in the twins.
+#[utoipa::path(delete, path = "/configurations/{id}", tag = "service", operation_id = "deleteConfiguration",
+    params(("id" = String, Path, description = "Configuration id, in lower case"),
+        ("If-Match" = Option<String>, Header),
+        ("removeSettings" = Option<bool>, Query, description = "Roost's own: removes its paths from the twins")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    let (id, removes) = (call.params.get("id"), call.query.flag("removeSettings")?);
+    call.hub()
+        .delete_device_configuration(id, precondition(&call), removes)
+        .await?;
+    respond::nothing()
+}
+
+/// Checks a target condition and the queries of metrics.
+#[utoipa::path(post, path = "/configurations/testQueries", tag = "service", operation_id = "testConfigurationQueries",
+    request_body = ConfigurationQueries,
+    responses(
+        (status = 200, description = "`targetConditionError` and `customMetricQueryErrors`", body = serde_json::Value),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+pub(crate) async fn test_queries(mut call: Call) -> Answer {
+    let queries: ConfigurationQueries = call.json().await?;
+    let condition = queries.target_condition.unwrap_or_default();
+    let condition = DeviceConfiguration::compile_condition(&condition, Source::Devices);
+    let metrics = queries.custom_metric_queries.into_iter().flatten();
+    let errors =
+        metrics.filter_map(|(name, query)| Some((name, Query::parse(&query).err()?.to_string())));
+    respond::document(&json!({
+        "targetConditionError": condition.err().map(|error| error.to_string()),
+        "customMetricQueryErrors": BTreeMap::from_iter(errors),
+    }))
+}
+
+/// Says which configuration has set each path of a device's twin, and which have lost. Roost's own.
+#[utoipa::path(get, path = "/twins/{id}/configurations", tag = "service", operation_id = "explainDeviceConfigurations",
+    params(("id" = String, Path, description = "Device id, case-sensitive")),
+    responses(
+        (status = 200, description = "`configurations` and `paths`", body = serde_json::Value), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn explain_device(call: Call) -> Answer {
+    explain(&call, call.device()?).await
+}
+
+/// Says which configuration has set each path of a module's twin, and which have lost. Roost's own.
+#[utoipa::path(get, path = "/twins/{id}/modules/{mid}/configurations", tag = "service",
+    operation_id = "explainModuleConfigurations",
+    params(("id" = String, Path, description = "Device id, case-sensitive"), ("mid" = String, Path)),
+    responses(
+        (status = 200, description = "`configurations` and `paths`", body = serde_json::Value), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn explain_module(call: Call) -> Answer {
+    explain(&call, call.module()?).await
+}
+
+async fn explain(call: &Call, identity: Identity) -> Answer {
+    let found = call.hub().explain_configurations(&identity).await?;
+    let matches = found
+        .matches
+        .iter()
+        .map(|one| json!({"id": one.id, "status": one.status}));
+    respond::document(&json!({"configurations": Vec::from_iter(matches), "paths": found.paths}))
+}
+
+fn precondition(call: &Call) -> Precondition {
+    headers::if_match(call.headers()).unwrap_or(Precondition::None)
+}

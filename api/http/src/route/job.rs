@@ -1,0 +1,164 @@
+//! `/jobs/v2`: twin updates and direct methods for many devices.
+
+pub(super) mod document;
+
+use actix_web::http::header::{HeaderName, HeaderValue};
+use roost_model::ErrorCode;
+use roost_model::job::JobId;
+use serde_json::json;
+
+use self::document::{JobDocument, JobRequest, parse_kind, preview_document};
+use super::twin_query::{CONTINUATION, ITEM_TYPE, page_size, text};
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+const MAX_PAGE_JOBS: u32 = 100;
+const STATUSES: [&str; 8] = [
+    "queued",
+    "running",
+    "completed",
+    "failed",
+    "cancelled",
+    "scheduled",
+    "enqueued",
+    "unknown",
+];
+
+/// Schedules a twin update or a direct method for many devices.
+#[utoipa::path(put, path = "/jobs/v2/{id}", tag = "service", operation_id = "createJob",
+    params(("id" = String, Path, description = "Job id, case-sensitive"),
+        ("dryRun" = Option<bool>, Query, description = "Roost's own: counts the targets, and stores nothing")),
+    request_body = JobRequest,
+    responses(
+        (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 409, description = "The id is taken (409104), or the upgrade is unfinished", body = ErrorBody),
+        (status = 429, description = "Too many jobs are queued or running", body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let (id, is_dry_run) = (id(&call)?, call.query.flag("dryRun")?);
+    let request: JobRequest = call.json_to_pass_on().await?;
+    let draft = request.into_draft(&id, &call.hub().limits())?;
+    if is_dry_run {
+        crate::audit::Record::set_details(&call.request, "dry run");
+        return respond::document(&preview_document(&call.hub().preview_job(draft).await?));
+    }
+    respond::document(&JobDocument::from(call.hub().create_job(id, draft).await?))
+}
+
+/// Reads a job with its present counts. For an import or export job the status is `unknown`.
+#[utoipa::path(get, path = "/jobs/v2/{id}", tag = "service", operation_id = "getJob",
+    params(("id" = String, Path, description = "Job id, case-sensitive")),
+    responses(
+        (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let id = id(&call)?;
+    if let Some(view) = call.hub().job(&id).await? {
+        return respond::document(&JobDocument::from(view));
+    }
+    // The Azure CLI asks `/jobs/{id}` only after this answer.
+    match call
+        .hub()
+        .transfers()
+        .await?
+        .iter()
+        .any(|job| job.id == id.as_str())
+    {
+        true => respond::document(
+            &json!({"jobId": id.as_str(), "type": "unknown", "status": "unknown"}),
+        ),
+        false => Err(ApiError::new(
+            ErrorCode::JobNotFound,
+            format!("there is no job {id}"),
+        )),
+    }
+}
+
+/// Lists jobs, the newest first.
+#[utoipa::path(get, path = "/jobs/v2/query", tag = "service", operation_id = "listJobs",
+    params(("jobType" = Option<String>, Query), ("jobStatus" = Option<String>, Query),
+        ("x-ms-max-item-count" = Option<u32>, Header, description = "At most 100"),
+        ("x-ms-continuation" = Option<String>, Header, description = "From the answer before")),
+    responses(
+        (status = 200, body = Vec<JobDocument>, headers(("x-ms-continuation" = String))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let given = |name| Ok::<_, ApiError>(call.query.get(name)?.filter(|text| !text.is_empty()));
+    let kind = given("jobType")?.map(|text| parse_kind("jobType", text).ok());
+    let status = given("jobStatus")?;
+    if let Some(status) =
+        status.filter(|text| !STATUSES.iter().any(|one| one.eq_ignore_ascii_case(text)))
+    {
+        return Err(ApiError::unknown_value("jobStatus", status, &STATUSES));
+    }
+    let most = page_size(call.headers(), MAX_PAGE_JOBS)? as usize;
+    let before = text(call.headers(), &CONTINUATION)?
+        .map(|token| token.parse())
+        .transpose();
+    let mut before =
+        before.map_err(|_| ApiError::invalid("x-ms-continuation is not from a list of jobs"))?;
+    let mut found = Vec::new();
+    // One more tells whether a further page exists.
+    while found.len() <= most {
+        let mut page = call.hub().list_jobs(before, MAX_PAGE_JOBS).await?;
+        let Some(last) = page.last() else { break };
+        before = Some(last.job.number);
+        page.retain(|view| kind.is_none_or(|kind| kind == Some(view.job.kind)));
+        page.retain(|view| {
+            status.is_none_or(|status| status.eq_ignore_ascii_case(view.job.status()))
+        });
+        found.append(&mut page);
+    }
+    let next = found.get(most).map(|view| view.job.number + 1);
+    let documents = Vec::from_iter(found.into_iter().take(most).map(JobDocument::from));
+    let mut response = respond::document(&documents)?;
+    let mut add = |name: HeaderName, value| response.headers_mut().insert(name, value);
+    add(ITEM_TYPE, HeaderValue::from_static("JobResponse"));
+    if let Some(next) = next {
+        add(CONTINUATION, next.into());
+    }
+    Ok(response)
+}
+
+/// Cancels a job. No device starts after the answer.
+#[utoipa::path(post, path = "/jobs/v2/{id}/cancel", tag = "service", operation_id = "cancelJob",
+    params(("id" = String, Path, description = "Job id, case-sensitive")),
+    responses(
+        (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody),
+        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody)))]
+pub(crate) async fn cancel(call: Call) -> Answer {
+    respond::document(&JobDocument::from(
+        call.hub().cancel_job(&id(&call)?).await?,
+    ))
+}
+
+/// Pauses a job. No device starts after the answer; those that have started go on. Roost's own.
+#[utoipa::path(post, path = "/jobs/v2/{id}/pause", tag = "service", operation_id = "pauseJob",
+    params(("id" = String, Path, description = "Job id, case-sensitive")),
+    responses(
+        (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
+        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody)))]
+pub(crate) async fn pause(call: Call) -> Answer {
+    respond::document(&JobDocument::from(call.hub().pause_job(&id(&call)?).await?))
+}
+
+/// Resumes a paused job. A rollout counts its failures anew. Roost's own.
+#[utoipa::path(post, path = "/jobs/v2/{id}/resume", tag = "service", operation_id = "resumeJob",
+    params(("id" = String, Path, description = "Job id, case-sensitive")),
+    responses(
+        (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
+        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody)))]
+pub(crate) async fn resume(call: Call) -> Answer {
+    respond::document(&JobDocument::from(
+        call.hub().resume_job(&id(&call)?).await?,
+    ))
+}
+
+fn id(call: &Call) -> Result<JobId, ApiError> {
+    JobId::parse(call.params.get("id")).map_err(|error| ApiError::invalid(error.to_string()))
+}

@@ -1,0 +1,283 @@
+//! The bodies of `/jobs/v2`.
+//!
+//! Source: IoT Hub developer guide, "Schedule jobs on multiple devices".
+
+use std::time::Duration;
+
+use roost_actors::client::{JobDraft, JobView, Preview};
+use roost_model::job::{JobAction, JobId, JobKind, JobTargets, Rollout};
+use roost_model::{DeviceId, Limits, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use utoipa::ToSchema;
+
+use crate::error::ApiError;
+use crate::route::method::MethodRequest;
+
+const KINDS: [JobKind; 2] = [JobKind::UpdateTwin, JobKind::InvokeMethod];
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct JobRequest {
+    /// If it is given, it must be the id in the path.
+    job_id: Option<String>,
+    /// `scheduleUpdateTwin` or `scheduleDeviceMethod`.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    /// What follows WHERE in a query, or `*`. It may begin with `FROM devices.modules WHERE`.
+    query_condition: Option<String>,
+    /// Roost's own, in place of a condition.
+    device_ids: Option<Vec<String>>,
+    /// Roost's own, in place of a condition: the targets for which that job has failed.
+    retry_of: Option<String>,
+    update_twin: Option<JobTwin>,
+    cloud_to_device_method: Option<MethodRequest>,
+    /// Now, if it is absent or empty.
+    start_time: Option<String>,
+    /// An hour by default; 30 days for a rollout.
+    #[schema(value_type = Option<u32>)]
+    max_execution_time_in_seconds: Option<Value>,
+    /// Roost's own; the guide to jobs has its fields.
+    #[schema(value_type = Option<Value>)]
+    rollout: Option<Box<RawValue>>,
+}
+
+#[derive(Debug, Deserialize, Serialize, ToSchema)]
+struct JobTwin {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    tags: Option<Box<RawValue>>,
+    properties: Option<JobTwinProperties>,
+}
+
+#[derive(Debug, Deserialize, Serialize, ToSchema)]
+struct JobTwinProperties {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    desired: Option<Box<RawValue>>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct JobMethod {
+    method_name: String,
+    #[schema(value_type = Option<Value>)]
+    payload: Option<Box<RawValue>>,
+    response_timeout_in_seconds: u64,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Job)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct JobDocument {
+    job_id: String,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    /// `queued`, `running`, `completed`, `failed` or `cancelled`. A job is completed even if targets have failed.
+    status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    query_condition: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    device_ids: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retry_of: Option<String>,
+    created_time: String,
+    start_time: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    end_time: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_execution_time_in_seconds: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    update_twin: Option<JobTwin>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cloud_to_device_method: Option<JobMethod>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure_reason: Option<String>,
+    /// `deviceCount`, `succeededCount`, `failedCount`, `runningCount`, `pendingCount`; Roost's own `canceledCount`.
+    device_job_statistics: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    rollout: Option<Rollout>,
+    /// Roost's own: `state`, `wave` and `reason`.
+    rollout_status: Value,
+}
+
+impl JobRequest {
+    /// Errors: ArgumentInvalid or ArgumentNull, with the field.
+    pub(crate) fn into_draft(self, id: &JobId, limits: &Limits) -> Result<JobDraft, ApiError> {
+        if self
+            .job_id
+            .as_deref()
+            .is_some_and(|given| !given.is_empty() && given != id.as_str())
+        {
+            return Err(ApiError::invalid("jobId must be the id in the path"));
+        }
+        let kind = self
+            .kind
+            .ok_or_else(|| ApiError::missing("type is missing"))?;
+        let action = match parse_kind("type", &kind)? {
+            JobKind::UpdateTwin => {
+                let twin = self
+                    .update_twin
+                    .ok_or_else(|| ApiError::missing("updateTwin is missing"))?;
+                let text = |raw: Box<RawValue>| raw.get().to_owned();
+                JobAction::UpdateTwin {
+                    tags: twin.tags.map(text),
+                    desired: twin
+                        .properties
+                        .and_then(|properties| properties.desired)
+                        .map(text),
+                }
+            }
+            JobKind::InvokeMethod => {
+                let method = self.cloud_to_device_method;
+                let method =
+                    method.ok_or_else(|| ApiError::missing("cloudToDeviceMethod is missing"))?;
+                let call = method.into_call(limits.max_method_payload_bytes)?;
+                JobAction::InvokeMethod {
+                    name: call.name,
+                    payload: String::from_utf8_lossy(&call.payload).into_owned(),
+                    response_timeout: call.response_timeout,
+                }
+            }
+        };
+        let start_at = self.start_time.filter(|text| !text.is_empty());
+        let start_at = start_at.map(|text| Timestamp::parse_iso(&text)).transpose();
+        let rollout = self
+            .rollout
+            .map(|raw| serde_json::from_str(raw.get()))
+            .transpose();
+        Ok(JobDraft {
+            targets: targets(self.query_condition, self.device_ids, self.retry_of)?,
+            action,
+            start_at: start_at
+                .map_err(|error| ApiError::invalid(format!("invalid startTime: {error}")))?,
+            max_duration: duration(self.max_execution_time_in_seconds)?,
+            rollout: rollout
+                .map_err(|error| ApiError::invalid(format!("invalid rollout: {error}")))?,
+        })
+    }
+}
+
+pub(crate) fn parse_kind(field: &str, text: &str) -> Result<JobKind, ApiError> {
+    let found = KINDS
+        .into_iter()
+        .find(|kind| kind.name().eq_ignore_ascii_case(text));
+    found.ok_or_else(|| ApiError::unknown_value(field, text, &KINDS.map(JobKind::name)))
+}
+
+fn targets(
+    condition: Option<String>,
+    ids: Option<Vec<String>>,
+    retry_of: Option<String>,
+) -> Result<JobTargets, ApiError> {
+    let invalid = |field, error: &dyn std::fmt::Display| {
+        ApiError::invalid(format!("invalid {field}: {error}"))
+    };
+    match (condition, ids, retry_of) {
+        (Some(condition), None, None) => Ok(JobTargets::Condition(condition)),
+        (None, Some(ids), None) => {
+            let ids = ids
+                .iter()
+                .map(|id| DeviceId::parse(id).map_err(|error| invalid("deviceIds", &error)));
+            ids.collect::<Result<_, _>>().map(JobTargets::Devices)
+        }
+        (None, None, Some(id)) => JobId::parse(&id)
+            .map(JobTargets::FailedOf)
+            .map_err(|error| invalid("retryOf", &error)),
+        _ => Err(ApiError::invalid(
+            "a job must have exactly one of queryCondition, deviceIds and retryOf",
+        )),
+    }
+}
+
+/// The Azure CLI writes the number as a string.
+fn duration(given: Option<Value>) -> Result<Option<Duration>, ApiError> {
+    let seconds = match given {
+        None => return Ok(None),
+        Some(Value::String(text)) if text.is_empty() => return Ok(None),
+        Some(Value::String(text)) => text.trim().parse::<u32>().ok(),
+        Some(other) => other.as_u64().and_then(|seconds| seconds.try_into().ok()),
+    };
+    let invalid = || {
+        ApiError::invalid("maxExecutionTimeInSeconds must be a whole number from 0 to 4294967295")
+    };
+    Ok(Some(Duration::from_secs(
+        seconds.ok_or_else(invalid)?.into(),
+    )))
+}
+
+impl From<JobView> for JobDocument {
+    fn from(JobView { job, spec }: JobView) -> Self {
+        let raw = |text: String| RawValue::from_string(text).ok();
+        let (mut query_condition, mut device_ids, mut retry_of) = (None, None, None);
+        match spec.targets {
+            JobTargets::Condition(text) => query_condition = Some(text),
+            JobTargets::Devices(ids) => {
+                device_ids = Some(ids.iter().map(ToString::to_string).collect())
+            }
+            JobTargets::FailedOf(id) => retry_of = Some(id.to_string()),
+        }
+        let (mut update_twin, mut cloud_to_device_method) = (None, None);
+        match spec.action {
+            JobAction::UpdateTwin { tags, desired } => {
+                let properties = Some(JobTwinProperties {
+                    desired: desired.and_then(raw),
+                });
+                update_twin = Some(JobTwin {
+                    tags: tags.and_then(raw),
+                    properties,
+                });
+            }
+            JobAction::InvokeMethod {
+                name,
+                payload,
+                response_timeout,
+            } => {
+                cloud_to_device_method = Some(JobMethod {
+                    method_name: name,
+                    payload: raw(payload),
+                    response_timeout_in_seconds: response_timeout.as_secs(),
+                });
+            }
+        }
+        let counts = job.counts;
+        Self {
+            job_id: job.id.to_string(),
+            kind: job.kind.name(),
+            status: job.status(),
+            query_condition,
+            device_ids,
+            retry_of,
+            created_time: job.created_at.to_iso(),
+            start_time: spec.start_at.to_iso(),
+            end_time: job.ended_at.map(Timestamp::to_iso),
+            max_execution_time_in_seconds: spec.max_duration.map(|most| most.as_secs()),
+            update_twin,
+            cloud_to_device_method,
+            failure_reason: job.reason.clone().filter(|_| job.status() == "failed"),
+            device_job_statistics: json!({
+                "deviceCount": counts.pending + counts.running + counts.succeeded + counts.failed + counts.canceled,
+                "succeededCount": counts.succeeded,
+                "failedCount": counts.failed,
+                "runningCount": counts.running,
+                "pendingCount": counts.pending,
+                "canceledCount": counts.canceled,
+            }),
+            rollout: spec.rollout,
+            rollout_status: json!({"state": job.rollout_state(), "wave": job.wave + 1, "reason": job.reason}),
+        }
+    }
+}
+
+/// The answer to `?dryRun=true`.
+pub(crate) fn preview_document(preview: &Preview) -> Value {
+    json!({
+        "deviceCount": preview.devices,
+        "connectedCount": preview.connected,
+        "refusedCount": preview.refused,
+        "waves": preview.waves,
+        "sample": Vec::from_iter(preview.sample.iter().map(ToString::to_string)),
+    })
+}

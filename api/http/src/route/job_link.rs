@@ -1,0 +1,51 @@
+//! `/devices/{id}/jobs/{jobId}/files/{path}`: a device asks for a new link to a file of its job.
+
+use roost_model::Identity;
+use roost_model::job::JobId;
+
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+use crate::{certificate, files};
+
+/// Gives a new link to a file that a job has handed to the device. Roost's own.
+#[utoipa::path(get, path = "/devices/{id}/jobs/{jobId}/files/{path}", tag = "device", operation_id = "renewDeviceLink",
+    params(("id" = String, Path, description = "Device id, case-sensitive"), ("jobId" = String, Path),
+        ("path" = String, Path, description = "The file's name, with slashes")),
+    responses(
+        (status = 200, description = "`url`, `size`, `sha256` and `expires`", body = serde_json::Value),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn device(call: Call) -> Answer {
+    renew(&call, call.device()?).await
+}
+
+/// Gives a new link to a file that a job has handed to the module. Roost's own.
+#[utoipa::path(get, path = "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}", tag = "device",
+    operation_id = "renewModuleLink",
+    params(("id" = String, Path, description = "Device id, case-sensitive"), ("mid" = String, Path),
+        ("jobId" = String, Path), ("path" = String, Path, description = "The file's name, with slashes")),
+    responses(
+        (status = 200, description = "`url`, `size`, `sha256` and `expires`", body = serde_json::Value),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn module(call: Call) -> Answer {
+    renew(&call, call.module()?).await
+}
+
+async fn renew(call: &Call, identity: Identity) -> Answer {
+    let credential = certificate::credential(&call.request)?;
+    let host = call.device_host(&credential);
+    call.edge()
+        .admit(identity.clone(), &host, credential)
+        .await?;
+    let job = JobId::parse(call.params.get("jobId"))
+        .map_err(|error| ApiError::invalid(error.to_string()))?;
+    respond::document(
+        &call
+            .hub()
+            .renew_link(job, identity, files::name(call)?)
+            .await?,
+    )
+}

@@ -1,0 +1,242 @@
+//! `/jobs`: imports the registry from a Blob container, or exports it to one.
+
+use roost_model::job::{Container, TransferJob, TransferKind, TransferSpec, TransferStatus};
+use roost_model::routing::Secret;
+use roost_model::{ErrorCode, Permissions, Timestamp};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+const MAX_NAME_BYTES: usize = 4096;
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct TransferJobRequest {
+    /// `import` or `export`.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    /// A container's URL with its signature, or `https://{hub}/files/{folder}`.
+    input_blob_container_uri: Option<String>,
+    /// `devices.txt` by default.
+    input_blob_name: Option<String>,
+    /// An import writes `importErrors.log` there.
+    output_blob_container_uri: Option<String>,
+    /// `devices.txt` by default.
+    output_blob_name: Option<String>,
+    exclude_keys_in_export: Option<bool>,
+    include_configurations: Option<bool>,
+    /// `configurations.txt` by default.
+    configurations_blob_name: Option<String>,
+    /// Only `keyBased`.
+    storage_authentication_type: Option<String>,
+}
+
+/// Its containers are never shown, because their URLs are secrets.
+#[derive(Serialize, ToSchema)]
+#[schema(as = TransferJob)]
+#[serde(rename_all = "camelCase")]
+struct TransferJobDocument {
+    job_id: String,
+    #[serde(rename = "type")]
+    #[schema(value_type = String)]
+    kind: TransferKind,
+    /// `enqueued`, `running`, `completed`, `failed` or `cancelled`. An import is completed even if lines have failed.
+    #[schema(value_type = String)]
+    status: TransferStatus,
+    progress: u8,
+    start_time_utc: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    end_time_utc: Option<String>,
+    exclude_keys_in_export: bool,
+    include_configurations: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure_reason: Option<String>,
+}
+
+/// Enqueues an import or an export. An import needs RegistryWrite; twins, configurations and the hub's own files need
+/// ServiceConnect.
+#[utoipa::path(post, path = "/jobs/create", tag = "registry", operation_id = "createTransferJob",
+    request_body = TransferJobRequest,
+    responses(
+        (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 403, description = "Too many are enqueued", body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn create(mut call: Call) -> Answer {
+    let request: TransferJobRequest = call.json().await?;
+    let (id, spec) = (Uuid::new_v4().to_string(), request.into_spec(&call)?);
+    let details = format!(
+        "id={id}; type={:?}; keys={}; twins={}",
+        spec.kind, !spec.exclude_keys, spec.has_twins
+    );
+    Record::set_details(&call.request, &details);
+    respond::document(&TransferJobDocument::from(
+        call.hub().create_transfer(id, spec).await?,
+    ))
+}
+
+/// Lists the import and export jobs, the oldest first.
+#[utoipa::path(get, path = "/jobs", tag = "registry", operation_id = "listTransferJobs",
+    responses(
+        (status = 200, body = Vec<TransferJobDocument>), (status = 401, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let jobs = call.hub().transfers().await?.into_iter();
+    respond::document(&Vec::from_iter(jobs.map(TransferJobDocument::from)))
+}
+
+/// Reads an import or export job.
+#[utoipa::path(get, path = "/jobs/{id}", tag = "registry", operation_id = "getTransferJob",
+    params(("id" = String, Path, description = "The id that the hub has chosen")),
+    responses(
+        (status = 200, body = TransferJobDocument), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    respond::document(&TransferJobDocument::from(find(&call).await?))
+}
+
+/// Cancels an import or export job. What an import has done stays, and lines that are under way may still be done.
+#[utoipa::path(delete, path = "/jobs/{id}", tag = "registry", operation_id = "cancelTransferJob",
+    params(("id" = String, Path, description = "The id that the hub has chosen")),
+    responses(
+        (status = 200, body = TransferJobDocument), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn cancel(call: Call) -> Answer {
+    let mut job = find(&call).await?;
+    while !job.has_ended() {
+        let now = call.edge().unit().cluster().clock().now();
+        job.end(TransferStatus::Cancelled, now);
+        job = call.hub().update_transfer(job).await?;
+    }
+    respond::document(&TransferJobDocument::from(job))
+}
+
+async fn find(call: &Call) -> Result<TransferJob, ApiError> {
+    let id = call.params.get("id");
+    let found = call
+        .hub()
+        .transfers()
+        .await?
+        .into_iter()
+        .find(|job| job.id == id);
+    found.ok_or_else(|| {
+        ApiError::new(
+            ErrorCode::JobNotFound,
+            format!("there is no import or export job {id:.130}"),
+        )
+    })
+}
+
+impl TransferJobRequest {
+    fn into_spec(self, call: &Call) -> Result<TransferSpec, ApiError> {
+        let kind = match self.kind.unwrap_or_default().to_ascii_lowercase().as_str() {
+            "import" => TransferKind::Import,
+            "export" => TransferKind::Export,
+            other => {
+                return Err(ApiError::unknown_value(
+                    "type",
+                    other,
+                    &["import", "export"],
+                ));
+            }
+        };
+        if let Some(other) = self
+            .storage_authentication_type
+            .filter(|text| !text.eq_ignore_ascii_case("keyBased"))
+        {
+            return Err(ApiError::unknown_value(
+                "storageAuthenticationType",
+                &other,
+                &["keyBased"],
+            ));
+        }
+        let mut input_container = None;
+        if kind == TransferKind::Import {
+            require(
+                call,
+                Permissions::REGISTRY_WRITE,
+                "an import needs a policy with RegistryWrite",
+            )?;
+            input_container =
+                container(call, "inputBlobContainerUri", self.input_blob_container_uri)?;
+        }
+        let include_configurations = self.include_configurations.unwrap_or_default();
+        if include_configurations {
+            require(
+                call,
+                Permissions::SERVICE_CONNECT,
+                "configurations need a policy with ServiceConnect as well",
+            )?;
+        }
+        let names = [
+            self.input_blob_name,
+            self.output_blob_name,
+            self.configurations_blob_name,
+        ];
+        if names
+            .iter()
+            .flatten()
+            .any(|name| name.len() > MAX_NAME_BYTES)
+        {
+            return Err(ApiError::invalid(format!(
+                "a blob's name must have at most {MAX_NAME_BYTES} bytes"
+            )));
+        }
+        let [input_blob, output_blob, configurations_blob] =
+            names.map(|name| name.filter(|name| !name.is_empty()));
+        Ok(TransferSpec {
+            kind,
+            input_container,
+            input_blob,
+            output_container: container(
+                call,
+                "outputBlobContainerUri",
+                self.output_blob_container_uri,
+            )?,
+            output_blob,
+            exclude_keys: self.exclude_keys_in_export.unwrap_or_default(),
+            has_twins: call.caller().has_twins(),
+            include_configurations,
+            configurations_blob,
+        })
+    }
+}
+
+fn require(call: &Call, needed: Permissions, refusal: &str) -> Result<(), ApiError> {
+    match &call.principal {
+        Some(principal) if principal.permissions.contains(needed) => Ok(()),
+        _ => Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, refusal)),
+    }
+}
+
+fn container(call: &Call, field: &str, url: Option<String>) -> Result<Option<Secret>, ApiError> {
+    let url = url.filter(|url| !url.is_empty() && url.len() <= MAX_NAME_BYTES);
+    let url = url.ok_or_else(|| ApiError::missing(format!("{field} is missing or too long")))?;
+    let parsed = Container::parse(&url, &call.edge().hub());
+    let parsed = parsed.map_err(|error| ApiError::invalid(format!("invalid {field}: {error}")))?;
+    if let Container::Own(_) = parsed {
+        let refusal = "the hub's files need a policy with ServiceConnect as well";
+        require(call, Permissions::SERVICE_CONNECT, refusal)?;
+    }
+    Ok(Some(Secret::new(url)))
+}
+
+impl From<TransferJob> for TransferJobDocument {
+    fn from(job: TransferJob) -> Self {
+        Self {
+            job_id: job.id,
+            kind: job.spec.kind,
+            status: job.status,
+            progress: job.progress,
+            start_time_utc: job.started_at.unwrap_or(job.created_at).to_iso(),
+            end_time_utc: job.ended_at.map(Timestamp::to_iso),
+            exclude_keys_in_export: job.spec.exclude_keys,
+            include_configurations: job.spec.include_configurations,
+            failure_reason: job.failure_reason,
+        }
+    }
+}

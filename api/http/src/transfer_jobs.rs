@@ -1,0 +1,163 @@
+//! Runs import and export jobs at the node that coordinates their hub, one at a time and the oldest first.
+//!
+//! A job's row fences its runner: each checkpoint must follow the revision that the runner has read.
+
+mod configurations;
+mod import;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use roost_actors::Hubs;
+use roost_actors::client::{HubClient, HubError};
+use roost_model::job::{TransferJob, TransferKind, TransferStatus};
+use roost_model::routing::Secret;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::dto::Contents;
+use crate::export;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const DEVICES_BLOB: &str = "devices.txt";
+/// How often a store or a partition may fail before the job does.
+const ATTEMPTS: u32 = 3;
+/// Errors of an import, and as many warnings. They are part of every checkpoint.
+const MAX_LISTED: usize = 1000;
+
+/// Why a job has not come to its end.
+#[derive(Debug, thiserror::Error)]
+enum Stop {
+    /// It was cancelled, or another coordinator runs it.
+    #[error("the job has changed")]
+    Fenced,
+    #[error(transparent)]
+    Hub(#[from] HubError),
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Runs the import and export jobs of all hubs that this node coordinates. Never returns.
+pub async fn run_transfer_jobs(hubs: Hubs) {
+    let mut runners = BTreeMap::new();
+    loop {
+        let led = hubs.all().into_iter().filter_map(|system| {
+            let hub = system.hub();
+            Some(((hub.unit().id(), hub.coordinator_term()?), hub))
+        });
+        let led = BTreeMap::from_iter(led);
+        runners.retain(|term, _| led.contains_key(term));
+        for (term, hub) in led {
+            runners
+                .entry(term)
+                .or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(coordinate(hub))));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn coordinate(hub: HubClient) {
+    let mut failures = 0;
+    loop {
+        tokio::time::sleep(POLL_INTERVAL * (1 + 4 * failures)).await;
+        let jobs = hub.transfers().await.unwrap_or_default();
+        let Some(mut job) = jobs.into_iter().find(|job| !job.has_ended()) else {
+            continue;
+        };
+        let id = job.id.clone();
+        let outcome = tokio::select! {
+            outcome = Box::pin(run(&hub, &mut job)) => outcome,
+            () = ended(&hub, &id) => Err(Stop::Fenced),
+        };
+        let status = match outcome {
+            Ok(()) => TransferStatus::Completed,
+            Err(Stop::Fenced | Stop::Hub(_)) => continue,
+            Err(Stop::Failed(reason)) => {
+                failures += 1;
+                if failures < ATTEMPTS {
+                    continue;
+                }
+                job.failure_reason = Some(reason);
+                TransferStatus::Failed
+            }
+        };
+        failures = 0;
+        job.end(status, hub.unit().cluster().clock().now());
+        let (label, reason) = (hub.unit().label(), job.failure_reason.clone());
+        // If this fails, the job runs again from its last checkpoint.
+        if save(&hub, &mut job).await.is_ok() {
+            tracing::info!(hub = %label, job = id, ?status, reason, "an import or export job has ended");
+        }
+    }
+}
+
+/// Returns once the job is cancelled.
+async fn ended(hub: &HubClient, id: &str) {
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let jobs = hub.transfers().await;
+        if jobs.is_ok_and(|jobs| !jobs.iter().any(|job| job.id == id && !job.has_ended())) {
+            return;
+        }
+    }
+}
+
+async fn run(hub: &HubClient, job: &mut TransferJob) -> Result<(), Stop> {
+    job.status = TransferStatus::Running;
+    job.started_at
+        .get_or_insert(hub.unit().cluster().clock().now());
+    save(hub, job).await?;
+    match job.spec.kind {
+        TransferKind::Import => import::run(hub, job).await,
+        TransferKind::Export => export_registry(hub, job).await,
+    }
+}
+
+/// Stores the job's next state.
+async fn save(hub: &HubClient, job: &mut TransferJob) -> Result<(), Stop> {
+    let stored = hub.update_transfer(job.clone()).await?;
+    job.revision += 1;
+    (stored == *job).then_some(()).ok_or(Stop::Fenced)
+}
+
+/// An interrupted export begins anew. Its file appears only when it is whole.
+async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), Stop> {
+    let contents = Contents {
+        keys: !job.spec.exclude_keys,
+        twins: job.spec.has_twins,
+    };
+    let lines = stream::try_unfold(hub.exporter()?, move |mut exporter| async move {
+        let lines = export::next(&mut exporter, contents).await;
+        let lines = lines.map_err(|error| io::Error::other(error.to_string()))?;
+        Ok(lines.map(|lines| (lines, exporter)))
+    });
+    let (url, name) = (
+        container(job.spec.output_container.as_ref())?,
+        job.spec.output_blob.as_deref(),
+    );
+    let name = name.unwrap_or(DEVICES_BLOB);
+    let written = hub.write_container(url, name, lines.boxed()).await;
+    written.map_err(failed("write", name))?;
+    configurations::export(hub, &job.spec).await
+}
+
+async fn write_small(
+    hub: &HubClient,
+    url: Option<&Secret>,
+    name: &str,
+    bytes: Vec<u8>,
+) -> Result<(), Stop> {
+    let bytes = stream::iter([Ok(bytes.into())]).boxed();
+    hub.write_container(container(url)?, name, bytes)
+        .await
+        .map_err(failed("write", name))
+}
+
+fn container(url: Option<&Secret>) -> Result<&Secret, Stop> {
+    url.ok_or_else(|| Stop::Failed("the job has no container".to_owned()))
+}
+
+fn failed(verb: &str, name: &str) -> impl Fn(io::Error) -> Stop {
+    move |error| Stop::Failed(format!("cannot {verb} {name}: {error}"))
+}

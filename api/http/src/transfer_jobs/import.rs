@@ -1,0 +1,222 @@
+//! An import job: batches of lines, with a checkpoint after each.
+//!
+//! A later runner repeats the batch that was under way. A line of it may then meet its own result, so a conflict there is
+//! a warning and no error.
+
+use std::sync::Arc;
+
+use futures::TryStreamExt as _;
+use roost_actors::client::{HubClient, ImportFailure};
+use roost_model::ErrorCode;
+use roost_model::job::TransferJob;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+
+use super::{DEVICES_BLOB, MAX_LISTED, Stop, configurations, container, failed, save, write_small};
+use crate::dto::{ImportReport, LineName};
+use crate::error::ApiError;
+use crate::import::{Content, Item, Reader, operation};
+use crate::{metrics, offload};
+
+const BATCH_LINES: u64 = 8192;
+const BATCH_BYTES: usize = 8 << 20;
+const ERRORS_BLOB: &str = "importErrors.log";
+const WARNINGS_BLOB: &str = "importWarnings.log";
+
+/// Stored as JSON; a later release may add fields.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Checkpoint {
+    /// Of the input.
+    version: String,
+    /// The number of items that are done.
+    done: u64,
+    /// Items before this one may be done.
+    begun: u64,
+    errors: Findings,
+    warnings: Findings,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Findings {
+    listed: Vec<Value>,
+    unlisted: u64,
+}
+
+struct Import<'a> {
+    hub: &'a HubClient,
+    job: &'a mut TransferJob,
+    checkpoint: Checkpoint,
+    /// What an earlier runner has begun.
+    repeated_until: u64,
+    batch: Vec<Item>,
+    batch_bytes: usize,
+    seen: u64,
+}
+
+pub(super) async fn run(hub: &HubClient, job: &mut TransferJob) -> Result<(), Stop> {
+    let spec = job.spec.clone();
+    let name = spec.input_blob.as_deref().unwrap_or(DEVICES_BLOB);
+    let file = hub
+        .read_container(container(spec.input_container.as_ref())?, name)
+        .await;
+    let mut file = file.map_err(failed("read", name))?;
+    let checkpoint = serde_json::from_slice(&job.checkpoint);
+    let checkpoint = checkpoint.unwrap_or(Checkpoint {
+        version: file.version.clone(),
+        ..Checkpoint::default()
+    });
+    if checkpoint.version != file.version {
+        return Err(Stop::Failed(format!(
+            "{name} has changed while it was imported"
+        )));
+    }
+    let repeated_until = checkpoint.begun;
+    let mut import = Import {
+        hub,
+        job,
+        checkpoint,
+        repeated_until,
+        batch: Vec::new(),
+        batch_bytes: 0,
+        seen: 0,
+    };
+    let (mut reader, mut offset) = (Reader::new(1), 0);
+    while let Some(bytes) = file.bytes.try_next().await.map_err(failed("read", name))? {
+        offset += bytes.len() as u64;
+        let items;
+        (items, reader) = offload::always(move || Ok((reader.push(&bytes), reader)))
+            .await
+            .map_err(internal)?;
+        import.take(items).await?;
+        import.job.progress = (offset * 99 / file.size.max(1)) as u8;
+    }
+    import.take(reader.end()).await?;
+    import.run_batch().await?;
+    import.save().await?;
+    let Checkpoint {
+        mut errors,
+        warnings,
+        ..
+    } = import.checkpoint;
+    errors
+        .listed
+        .extend(configurations::import(hub, &spec).await?);
+    let output = spec.output_container.as_ref();
+    if !warnings.listed.is_empty() {
+        write_small(hub, output, WARNINGS_BLOB, warnings.lines()).await?;
+    }
+    write_small(hub, output, ERRORS_BLOB, errors.lines()).await
+}
+
+impl Import<'_> {
+    async fn take(&mut self, items: Vec<Item>) -> Result<(), Stop> {
+        for item in items {
+            self.seen += 1;
+            if self.seen <= self.checkpoint.done {
+                continue;
+            }
+            if let Content::Document(text) = &item.content {
+                self.batch_bytes += text.len();
+            }
+            self.batch.push(item);
+            if self.batch.len() as u64 >= BATCH_LINES || self.batch_bytes >= BATCH_BYTES {
+                self.run_batch().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// One checkpoint says that the batch before is done and that this one has begun.
+    async fn run_batch(&mut self) -> Result<(), Stop> {
+        let is_repeated = self.checkpoint.done < self.repeated_until;
+        self.checkpoint.begun = self.seen;
+        self.save().await?;
+        let (batch, limits, has_twins) = (
+            std::mem::take(&mut self.batch),
+            self.hub.limits(),
+            self.job.spec.has_twins,
+        );
+        self.batch_bytes = 0;
+        let parse = move |Item { line, content }| match content {
+            Content::Nothing => None,
+            Content::Document(text) => {
+                Some((line, text.len(), operation(&text, &limits, has_twins)))
+            }
+            Content::Wrong(error) => Some((line, 0, (LineName::default(), Err(error)))),
+        };
+        let lines =
+            offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
+        let (send, mut failures) = mpsc::unbounded_channel();
+        let mut importer = self
+            .hub
+            .importer(Arc::new(move |failure| drop(send.send(failure))))?;
+        let mut refused = Vec::new();
+        for (line, size, (name, operation)) in lines.await.map_err(internal)? {
+            match operation {
+                Ok(operation) => importer.push(line, operation, size).await,
+                Err(error) => refused.push((line, name, error, false)),
+            }
+        }
+        let succeeded = importer.finish().await.succeeded;
+        while let Ok(ImportFailure {
+            line,
+            identity,
+            error,
+        }) = failures.try_recv()
+        {
+            if error.is_transient() {
+                return Err(error.into());
+            }
+            let may_be_own = matches!(error.code().number() / 1000, 404 | 409 | 412)
+                && error.code() != ErrorCode::IotHubNotFound;
+            let name = LineName {
+                device: identity.device.to_string(),
+                module: identity.module.as_ref().map(ToString::to_string),
+                mode: String::new(),
+            };
+            refused.push((line, name, error.into(), is_repeated && may_be_own));
+        }
+        metrics::imported(succeeded, refused.len() as u64);
+        refused.sort_by_key(|(line, ..)| *line);
+        for (line, name, error, is_warning) in refused {
+            let Checkpoint {
+                errors, warnings, ..
+            } = &mut self.checkpoint;
+            let findings = if is_warning { warnings } else { errors };
+            findings.add(&ImportReport::error(line, &name, &error));
+        }
+        self.checkpoint.done = self.seen;
+        Ok(())
+    }
+
+    async fn save(&mut self) -> Result<(), Stop> {
+        self.job.checkpoint = serde_json::to_vec(&self.checkpoint).unwrap_or_default();
+        save(self.hub, self.job).await
+    }
+}
+
+impl Findings {
+    fn add(&mut self, report: &ImportReport) {
+        match serde_json::to_value(report) {
+            Ok(line) if self.listed.len() < MAX_LISTED => self.listed.push(line),
+            _ => self.unlisted += 1,
+        }
+    }
+
+    fn lines(mut self) -> Vec<u8> {
+        if self.unlisted > 0 {
+            self.listed
+                .push(json!({"type": "summary", "unlistedLines": self.unlisted}));
+        }
+        self.listed
+            .iter()
+            .flat_map(|line| format!("{line}\r\n").into_bytes())
+            .collect()
+    }
+}
+
+fn internal(error: ApiError) -> Stop {
+    Stop::Failed(error.to_string())
+}

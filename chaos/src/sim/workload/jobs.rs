@@ -1,0 +1,159 @@
+//! A back end that schedules twin updates for devices of its own, and methods for those that take deliveries.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use roost_actors::HubClient;
+use roost_actors::client::JobDraft;
+use roost_model::job::{JobAction, JobId, JobTargets, Rollout, Wave};
+use serde_json::Value;
+
+use super::{Client, Device, Shared};
+use crate::sim::history::{Call, Outcome};
+
+const FLEET_SIZE: u64 = 4;
+const METHOD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Devices that only jobs change, and those jobs: the number of each, and whether it was acknowledged.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Fleet {
+    devices: Vec<Device>,
+    jobs: Vec<(u64, bool)>,
+}
+
+pub(super) async fn run(mut client: Client) {
+    let stopped = client.stopped();
+    tokio::select! {
+        biased;
+        () = stopped => {}
+        result = Box::pin(schedule(&mut client)) => {
+            client.shared.history.note(format_args!("no further jobs: {result:?}"));
+        }
+    }
+}
+
+async fn schedule(client: &mut Client) -> anyhow::Result<()> {
+    let (hub, fleet) = (client.services.system.hub(), client.next_value());
+    let devices =
+        (0..FLEET_SIZE).map(|index| Device::new(client.shared.hub, &format!("j{fleet}-{index}")));
+    let devices = devices.collect::<anyhow::Result<Vec<_>>>()?;
+    for device in &devices {
+        hub.create_identity(device.draft()).await?;
+    }
+    client.shared.fleets.lock().insert(
+        fleet,
+        Fleet {
+            devices,
+            jobs: Vec::new(),
+        },
+    );
+    while !client.is_stopping() {
+        let number = client.next_value();
+        let waves = vec![Wave::Count(1), Wave::Share(10_000)];
+        let draft = JobDraft {
+            targets: JobTargets::Condition(format!("STARTSWITH(deviceId, 'j{fleet}-')")),
+            action: JobAction::UpdateTwin {
+                tags: None,
+                desired: Some(format!(r#"{{"j{number}":1}}"#)),
+            },
+            start_at: None,
+            max_duration: None,
+            rollout: client.random.chance(50).then(|| Rollout {
+                waves,
+                ..Rollout::default()
+            }),
+        };
+        let note = |is_acknowledged| {
+            let mut fleets = client.shared.fleets.lock();
+            let jobs = &mut fleets.entry(fleet).or_default().jobs;
+            jobs.retain(|(known, _)| *known != number);
+            jobs.push((number, is_acknowledged));
+        };
+        note(false);
+        note(hub.create_job(id(number)?, draft).await.is_ok());
+        call_method(client, &hub).await?;
+        client.idle(2_000).await;
+    }
+    Ok(())
+}
+
+/// The invariant `methods` finds one that is performed twice.
+async fn call_method(client: &mut Client, hub: &HubClient) -> anyhow::Result<()> {
+    let (device, number) = (client.pick_device(), client.next_value());
+    let open = client.begin(Call::Invoke {
+        device: device.name,
+        number,
+    });
+    let draft = JobDraft {
+        targets: JobTargets::Devices(vec![device.identity.device]),
+        action: JobAction::InvokeMethod {
+            name: number.to_string(),
+            payload: String::new(),
+            response_timeout: METHOD_TIMEOUT,
+        },
+        start_at: None,
+        max_duration: Some(METHOD_TIMEOUT * 2),
+        rollout: None,
+    };
+    let _ = hub.create_job(id(number)?, draft).await;
+    open.end(Outcome::Unknown);
+    Ok(())
+}
+
+fn id(number: u64) -> anyhow::Result<JobId> {
+    Ok(JobId::parse(&number.to_string())?)
+}
+
+/// Holds counters, records and twins against each other. Fails until every twin job has ended.
+pub(super) async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
+    let (fleets, mut breaches) = (shared.fleets.lock().clone(), Vec::new());
+    for (number, fleet) in fleets {
+        let mut completed = Vec::new();
+        for (job, is_acknowledged) in fleet.jobs {
+            let Some(view) = hub.job(&id(job)?).await? else {
+                breaches.extend(is_acknowledged.then(|| format!("job {job} is gone")));
+                continue;
+            };
+            ensure!(view.job.has_ended(), "{:?} has not ended", view.job);
+            let done = format!(
+                "SELECT deviceId FROM devices.jobs WHERE jobId = '{job}' AND status = 'completed'"
+            );
+            let (done, counts) = (rows(hub, &done).await?, view.job.counts);
+            // A clock that is wrong may end a job early.
+            let is_whole = counts.succeeded == fleet.devices.len() as u64
+                || view.job.ended_at >= Some(view.spec.end_at());
+            if counts.succeeded != done.len() as u64 || !is_whole {
+                breaches.push(format!(
+                    "job {job} has {counts:?}, and the completed records {done:?}"
+                ));
+            }
+            completed.extend(done.into_iter().map(|record| (job, record)));
+        }
+        let twins = format!("SELECT * FROM devices WHERE STARTSWITH(deviceId, 'j{number}-')");
+        for twin in rows(hub, &twins).await? {
+            let own = completed
+                .iter()
+                .filter(|(_, record)| record["deviceId"] == twin["deviceId"]);
+            let (own, desired) = (
+                Vec::from_iter(own.map(|(job, _)| job)),
+                &twin["properties"]["desired"],
+            );
+            if desired["$version"] != own.len() + 1
+                || own.iter().any(|job| desired[format!("j{job}")] != 1)
+            {
+                breaches.push(format!("the jobs {own:?} have completed for {twin}"));
+            }
+        }
+    }
+    Ok(breaches)
+}
+
+async fn rows(hub: &HubClient, query: &str) -> anyhow::Result<Vec<Value>> {
+    let page = hub.query(query, 100, None).await?;
+    ensure!(page.continuation.is_none(), "{query} has a second page");
+    let rows = page
+        .rows
+        .iter()
+        .map(|row| serde_json::from_slice(row).context("a row is no JSON"));
+    rows.collect()
+}

@@ -1,0 +1,47 @@
+//! Asks a healed cluster what has become of the clients' files and jobs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_actors::HubClient;
+
+use super::{Shared, Workload, files, jobs};
+use crate::sim::world::World;
+
+/// For replicas to be repaired, and for jobs to end.
+const TIMEOUT: Duration = Duration::from_secs(90);
+const BACKOFF: Duration = Duration::from_millis(500);
+
+impl Workload {
+    /// The breaches of the promises about files and jobs.
+    pub(in crate::sim) fn audit_outcomes(&self, world: &mut World) -> anyhow::Result<Vec<String>> {
+        let mut nodes = world.nodes.values();
+        let node = nodes.find(|node| world.stays(node.id()) && !node.is_ending());
+        let services = node.and_then(|node| node.services_of(self.shared.hub));
+        let (Some(node), Some(services)) = (node, services) else {
+            return Ok(vec!["no node serves the hub".to_owned()]);
+        };
+        let last = Arc::new(Mutex::new(Err("no answer".to_owned())));
+        let (filled, shared) = (Arc::clone(&last), Arc::clone(&self.shared));
+        node.spawn(async move {
+            while filled.lock().is_err() {
+                let found = audit(&services.system.hub(), &shared).await;
+                *filled.lock() =
+                    found.map_err(|error| format!("files and jobs cannot be read: {error:#}"));
+                tokio::time::sleep(BACKOFF).await;
+            }
+        });
+        world.run_until(TIMEOUT, |_| last.lock().is_ok())?;
+        Ok(last.lock().clone().unwrap_or_else(|error| vec![error]))
+    }
+}
+
+async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
+    let jobs = jobs::audit(hub, shared).await?.into_iter();
+    let files = files::audit(hub, shared).await?.into_iter();
+    let jobs = jobs.map(|what| format!("a job has one outcome for each target: {what}"));
+    Ok(jobs
+        .chain(files.map(|what| format!("acknowledged files are kept: {what}")))
+        .collect())
+}

@@ -1,0 +1,161 @@
+//! Prints jobs and their records, and follows a job to its end.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{bail, ensure};
+use roost_model::job::JobId;
+use serde_json::Value;
+
+use crate::client::service::ServiceClient;
+use crate::output::{Bar, one_line, pretty_json, say};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A node or a leader may be away this long while a job is followed.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A string as it is, nothing for null, and anything else as JSON.
+pub(in crate::client::cli) fn text(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => one_line(text).into_owned(),
+        other => one_line(&other.to_string()).into_owned(),
+    }
+}
+
+pub(in crate::client::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::Result<()> {
+    if as_json {
+        say!("{}", pretty_json(preview)?);
+        return Ok(());
+    }
+    let list = |field: &str| {
+        Vec::from_iter(preview[field].as_array().into_iter().flatten().map(text)).join(", ")
+    };
+    print_fields([
+        ("devices", text(&preview["deviceCount"])),
+        ("connected", text(&preview["connectedCount"])),
+        ("would fail", text(&preview["refusedCount"])),
+        ("waves", list("waves")),
+        ("such as", list("sample")),
+    ]);
+    say!("this was a dry run; nothing has changed");
+    Ok(())
+}
+
+pub(super) fn print(job: &Value, as_json: bool) -> anyhow::Result<()> {
+    if as_json {
+        say!("{}", pretty_json(job)?);
+        return Ok(());
+    }
+    print_fields([
+        ("job", text(&job["jobId"])),
+        ("status", state(job)),
+        ("reason", text(&job["rolloutStatus"]["reason"])),
+        ("where", text(&job["queryCondition"])),
+        ("retry of", text(&job["retryOf"])),
+        ("twin", text(&job["updateTwin"])),
+        ("method", text(&job["cloudToDeviceMethod"])),
+        ("rollout", text(&job["rollout"])),
+        ("start", text(&job["startTime"])),
+        ("end", text(&job["endTime"])),
+        ("devices", counts(job)),
+    ]);
+    Ok(())
+}
+
+fn print_fields<const N: usize>(fields: [(&str, String); N]) {
+    for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
+        say!("{name:<11} {value}");
+    }
+}
+
+pub(super) fn state(job: &Value) -> String {
+    let (status, rollout) = (text(&job["status"]), &job["rolloutStatus"]);
+    match (
+        rollout["state"].as_str(),
+        job["rollout"]["waves"].as_array(),
+    ) {
+        (Some(state @ ("running" | "soaking" | "paused")), Some(waves)) => {
+            format!("{state} in wave {} of {}", rollout["wave"], waves.len())
+        }
+        (Some(state @ ("paused" | "aborted")), _) => state.to_owned(),
+        _ => status,
+    }
+}
+
+pub(super) fn counts(job: &Value) -> String {
+    let kinds = ["succeeded", "failed", "running", "pending", "canceled"]
+        .map(|kind| (kind, count(job, kind)));
+    let present = kinds.iter().filter(|(_, count)| *count > 0);
+    match Vec::from_iter(present.map(|(kind, count)| format!("{count} {kind}"))).join(", ") {
+        none if none.is_empty() => "none".to_owned(),
+        counts => counts,
+    }
+}
+
+fn count(job: &Value, kind: &str) -> u64 {
+    job["deviceJobStatistics"][format!("{kind}Count")]
+        .as_u64()
+        .unwrap_or_default()
+}
+
+/// A row of `roost job devices`.
+pub(super) fn record(record: &Value) -> [String; 5] {
+    let mut name = text(&record["deviceId"]);
+    name.extend(
+        record["moduleId"]
+            .as_str()
+            .map(|module| format!("/{module}")),
+    );
+    let outcome = match &record["error"] {
+        Value::Null => text(&record["outcome"]["deviceMethodResponse"]),
+        error => format!("{}: {}", text(&error["code"]), text(&error["description"])),
+    };
+    [
+        name,
+        text(&record["status"]),
+        text(&record["wave"]),
+        text(&record["attempts"]),
+        outcome,
+    ]
+}
+
+/// # Errors
+/// The job pauses, or ends with a device that has not succeeded.
+pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> anyhow::Result<()> {
+    let (bar, mut shown, mut answered) = (Bar::devices(0), String::new(), None::<Instant>);
+    let job = loop {
+        match super::read(client, id).await {
+            Ok(job) if job["endTime"].is_string() || job["rolloutStatus"]["state"] == "paused" => {
+                break job;
+            }
+            Ok(job) if job["status"] == "unknown" => bail!("{id} is an import or export job"),
+            Ok(job) => {
+                let total = count(&job, "device");
+                bar.at_of(
+                    total - count(&job, "pending") - count(&job, "running"),
+                    total,
+                );
+                if std::mem::replace(&mut shown, state(&job)) != shown {
+                    bar.note(&shown);
+                }
+                answered = Some(Instant::now());
+            }
+            Err(_) if answered.is_some_and(|at| at.elapsed() < OUTAGE_TIMEOUT) => {}
+            Err(error) => return Err(error),
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    drop(bar);
+    print(&job, as_json)?;
+    ensure!(
+        job["endTime"].is_string(),
+        "the job is paused: `roost job resume` lets it go on"
+    );
+    let is_success =
+        job["status"] == "completed" && count(&job, "succeeded") == count(&job, "device");
+    ensure!(
+        is_success,
+        "not every device has succeeded: `roost job devices` lists the outcomes"
+    );
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! Jobs and configurations.
+
+use reqwest::Method;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::client::REQUEST_TIMEOUT;
+use super::{ServiceClient, ServiceError};
+
+/// A dry run reads every twin.
+const DRY_RUN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(600);
+const CONTINUATION: &str = "x-ms-continuation";
+
+impl ServiceClient {
+    /// Creates a job or a configuration, or only counts its targets.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn create_or_preview(
+        &self,
+        path: &[&str],
+        body: &(impl Serialize + Sync),
+        is_dry_run: bool,
+    ) -> Result<Value, ServiceError> {
+        let request = match is_dry_run {
+            true => self
+                .request(Method::PUT, path, &[("dryRun", "true")])
+                .timeout(DRY_RUN_TIMEOUT),
+            false => self
+                .request(Method::PUT, path, &[])
+                .timeout(REQUEST_TIMEOUT),
+        };
+        self.send(request.json(body)).await?.json().await
+    }
+
+    /// All jobs with this status, or with any if it is empty; the newest first.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn list_jobs(&self, status: &str) -> Result<Vec<Value>, ServiceError> {
+        let (mut jobs, mut token) = (Vec::new(), String::new());
+        loop {
+            let request = self.request(
+                Method::GET,
+                &["jobs", "v2", "query"],
+                &[("jobStatus", status)],
+            );
+            let answer = self
+                .send(
+                    request
+                        .header(CONTINUATION, &token)
+                        .timeout(REQUEST_TIMEOUT),
+                )
+                .await?;
+            token = answer.header(CONTINUATION).unwrap_or_default().to_owned();
+            jobs.extend(answer.json::<Vec<Value>>().await?);
+            if token.is_empty() {
+                return Ok(jobs);
+            }
+        }
+    }
+
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn delete_configuration(
+        &self,
+        id: &str,
+        removes_settings: bool,
+    ) -> Result<(), ServiceError> {
+        let query = [(
+            "removeSettings",
+            if removes_settings { "true" } else { "false" },
+        )];
+        let request = self.request(Method::DELETE, &["configurations", id], &query);
+        self.send(request.timeout(REQUEST_TIMEOUT)).await.map(drop)
+    }
+}

@@ -1,0 +1,240 @@
+//! Automatic configurations: desired properties for every device or module that meets a condition.
+//!
+//! Source: IoT Hub developer guide, "Automatic IoT device and module management".
+
+mod layers;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+use serde_json::value::RawValue;
+
+pub use self::layers::{AppliedConfiguration, ConfigurationStatus, Layer, Layering, PathOwner};
+use super::{Document, DocumentKind, InvalidDocument};
+use crate::limits::{Limits, MAX_CONFIGURATION_METRICS};
+use crate::query::{Lookup, Program, Query, RootField, Source};
+use crate::time::Timestamp;
+use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value};
+
+const DESIRED: &str = "properties.desired";
+const MAX_ID_CHARS: usize = 128;
+/// Deleted configurations whose settings are to go are remembered until so many others have followed.
+const MAX_REMOVALS: usize = 1000;
+
+/// One configuration. Its id is that of its document.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct DeviceConfiguration {
+    /// Random: tells it from an earlier one of the same id.
+    pub instance: u64,
+    pub schema_version: Option<String>,
+    pub labels: BTreeMap<String, String>,
+    /// Whether the content is `moduleContent`, not `deviceContent`.
+    pub is_for_modules: bool,
+    /// A JSON object as it was given, with keys such as `properties.desired.interval`. It never changes.
+    pub content: String,
+    /// Empty for no target.
+    pub target_condition: String,
+    /// The higher one wins a path, and of equal ones the newer.
+    pub priority: i32,
+    /// Queries by name, whose rows are counted.
+    pub metrics: BTreeMap<String, String>,
+    pub created_at: Timestamp,
+    pub updated_at: Timestamp,
+}
+
+/// The instances of the configurations that were deleted together with their settings, the newest last.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ConfigurationRemovals(pub Vec<u64>);
+
+/// The numbers of twins that a configuration targets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ConfigurationCounts {
+    pub targeted: u64,
+    /// Those in which it has set at least one path.
+    pub applied: u64,
+    /// Those that have no room for it.
+    pub refused: u64,
+}
+
+impl Document for DeviceConfiguration {
+    const KIND: DocumentKind = DocumentKind::DeviceConfiguration;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        self.condition()?;
+        self.paths()?;
+        if self.metrics.len() > MAX_CONFIGURATION_METRICS {
+            return Err(invalid(format!(
+                "a configuration must have at most {MAX_CONFIGURATION_METRICS} metrics"
+            )));
+        }
+        self.metrics.iter().try_for_each(|(name, query)| {
+            let parsed = Query::parse(query).map(drop);
+            parsed.map_err(|error| {
+                invalid(format!("invalid query of the metric {name:.64}: {error}"))
+            })
+        })
+    }
+}
+
+impl Document for ConfigurationRemovals {
+    const KIND: DocumentKind = DocumentKind::ConfigurationRemovals;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        Ok(())
+    }
+}
+
+impl ConfigurationRemovals {
+    /// With one more, and without the oldest if there are too many.
+    #[must_use]
+    pub fn with(mut self, instance: u64) -> Self {
+        self.0.push(instance);
+        self.0.drain(..self.0.len().saturating_sub(MAX_REMOVALS));
+        self
+    }
+}
+
+impl DeviceConfiguration {
+    /// # Errors
+    /// The id is not as IoT Hub demands.
+    pub fn check_id(id: &str) -> Result<(), InvalidDocument> {
+        let is_allowed = |byte: u8| {
+            byte.is_ascii_lowercase()
+                || byte.is_ascii_digit()
+                || b"-:.+%_#*?!(),=@;$'".contains(&byte)
+        };
+        match (1..=MAX_ID_CHARS).contains(&id.len()) && id.bytes().all(is_allowed) {
+            true => Ok(()),
+            false => Err(invalid(format!(
+                "invalid configuration id {id:.130?}: must be 1 to {MAX_ID_CHARS} characters of a-z, 0-9 and -:.+%_#*?!(),=@;$'"
+            ))),
+        }
+    }
+
+    /// Compiles a target condition for twins of this source; none if it is empty.
+    ///
+    /// # Errors
+    /// It is no condition, or depends on something that changes with the configuration itself or with every connection.
+    pub fn compile_condition(
+        text: &str,
+        source: Source,
+    ) -> Result<Option<Program>, InvalidDocument> {
+        if text.trim().is_empty() {
+            return Ok(None);
+        }
+        let program = Program::of_condition(text, source);
+        let program =
+            program.map_err(|error| invalid(format!("invalid targetCondition: {error}")))?;
+        let unstable = program.lookups().iter().find_map(|lookup| match lookup {
+            Lookup::Desired(_) => Some(DESIRED),
+            Lookup::Configurations(_) => Some("configurations"),
+            Lookup::Field(
+                field @ (RootField::ETag
+                | RootField::Version
+                | RootField::ConnectionState
+                | RootField::ConnectionStateUpdatedTime
+                | RootField::LastActivityTime
+                | RootField::CloudToDeviceMessageCount),
+            ) => field.paths().first().copied(),
+            _ => None,
+        });
+        match unstable {
+            Some(path) => Err(invalid(format!(
+                "invalid targetCondition: it must not depend on {path}; use tags, reported properties or the id"
+            ))),
+            None => Ok(Some(program)),
+        }
+    }
+
+    /// Its target condition.
+    ///
+    /// # Errors
+    /// As [`DeviceConfiguration::compile_condition`]; the condition is about devices and the content about modules, or
+    /// the reverse.
+    pub fn condition(&self) -> Result<Option<Program>, InvalidDocument> {
+        let source = if self.is_for_modules {
+            Source::Modules
+        } else {
+            Source::Devices
+        };
+        match Self::compile_condition(&self.target_condition, source)? {
+            Some(program) if program.source != source => Err(invalid(
+                "invalid targetCondition: deviceContent needs a condition on devices, and moduleContent one FROM devices.modules",
+            )),
+            condition => Ok(condition),
+        }
+    }
+
+    /// Its content as a patch of the desired properties.
+    ///
+    /// # Errors
+    /// The first rule or limit of twins that the content breaks.
+    pub fn patch(&self, limits: &Limits) -> Result<Patch, InvalidDocument> {
+        let unfit = |error: &dyn std::fmt::Display| {
+            invalid(format!("no twin can hold the content: {error}"))
+        };
+        let mut whole = Object::default();
+        for (path, value) in self.paths()? {
+            layers::set(&mut whole, &path, Some(value));
+        }
+        let patch = Patch::new(whole, limits).map_err(|error| unfit(&error))?;
+        let fits = TwinUpdate::check_merge(&TwinRef::NEW, None, Some(&patch), limits.into());
+        fits.map(|()| patch).map_err(|error| unfit(&error))
+    }
+
+    /// The paths below the desired properties with their values, outer ones first. A key for the whole section stands
+    /// for each of its properties, so that others stay.
+    fn paths(&self) -> Result<Vec<(Vec<String>, Value)>, InvalidDocument> {
+        let malformed = |error| invalid(format!("invalid content: {error}"));
+        let entries: BTreeMap<String, &RawValue> =
+            serde_json::from_str(&self.content).map_err(malformed)?;
+        let mut paths = Vec::new();
+        for (key, value) in entries {
+            let below = key
+                .strip_prefix(DESIRED)
+                .map(|rest| rest.strip_prefix('.').ok_or(rest));
+            match (below, serde_json::from_str(value.get()).map_err(malformed)?) {
+                (Some(Err("")), Value::Object(Object(all))) => {
+                    let own = all.into_iter().filter(|(name, _)| !name.starts_with('$'));
+                    paths.extend(own.map(|(name, value)| (vec![name], value)));
+                }
+                (Some(Ok(path)), value)
+                    if !path.split('.').any(str::is_empty) && !path.starts_with('$') =>
+                {
+                    paths.push((path.split('.').map(str::to_owned).collect(), value));
+                }
+                _ => {
+                    return Err(invalid(format!(
+                        "invalid content key {key:.100?}: expected {DESIRED} with an object, or a path such as {DESIRED}.interval"
+                    )));
+                }
+            }
+        }
+        // A path has as many names as objects lie around its value, and those are built by recursion.
+        if paths.is_empty() || paths.iter().any(|(path, _)| path.len() > 64) {
+            return Err(invalid(
+                "invalid content: it must set at least one path, of at most 64 names",
+            ));
+        }
+        paths.sort_by(|(a, _), (b, _)| a.cmp(b));
+        Ok(paths)
+    }
+}
+
+impl std::iter::Sum for ConfigurationCounts {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self {
+            targeted: sum.targeted + one.targeted,
+            applied: sum.applied + one.applied,
+            refused: sum.refused + one.refused,
+        })
+    }
+}
+
+fn invalid(reason: impl Into<String>) -> InvalidDocument {
+    InvalidDocument::Content(reason.into())
+}

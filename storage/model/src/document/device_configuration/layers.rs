@@ -1,0 +1,281 @@
+//! Lays the configurations that match a twin over each other, and finds what that changes.
+
+use std::cmp::Reverse;
+
+use bincode::{Decode, Encode};
+
+use super::DeviceConfiguration;
+use crate::query::Program;
+use crate::twin::{Object, ObjectRef, Value};
+
+/// A configuration, made ready for many twins.
+#[derive(Debug, Clone)]
+pub struct Layer {
+    pub id: String,
+    pub instance: u64,
+    pub priority: i32,
+    /// None for a configuration without a target.
+    pub condition: Option<Program>,
+    paths: Vec<(Vec<String>, Value)>,
+}
+
+/// All configurations of a hub, the winning one first.
+#[derive(Debug, Clone, Default)]
+pub struct Layering {
+    pub layers: Vec<Layer>,
+    /// The instances of those that were deleted together with their settings.
+    removals: Vec<u64>,
+}
+
+/// A configuration that matched a twin when that was last reconciled.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct AppliedConfiguration {
+    pub id: String,
+    pub instance: u64,
+    pub status: ConfigurationStatus,
+    /// The paths that it has set, with dots.
+    pub paths: Vec<String>,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
+pub enum ConfigurationStatus {
+    /// Others win all its paths.
+    Targeted,
+    Applied,
+    /// The twin has no room for it.
+    Refused,
+}
+
+/// The configuration that wins a path, and those that lose it.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PathOwner {
+    /// Such as `properties.desired.interval`.
+    pub path: String,
+    pub configuration: String,
+    pub priority: i32,
+    /// Whether the twin still has that value; a write by hand stays until the twin's matches change.
+    pub is_current: bool,
+    pub overridden: Vec<String>,
+}
+
+impl Layering {
+    /// Leaves out a configuration that this release cannot read.
+    pub fn new(mut all: Vec<(String, DeviceConfiguration)>, removals: Vec<u64>) -> Self {
+        all.sort_by_key(|(_, one)| Reverse((one.priority, one.created_at, one.instance)));
+        let layers = all.into_iter().filter_map(|(id, one)| {
+            Some(Layer {
+                id,
+                instance: one.instance,
+                priority: one.priority,
+                condition: one.condition().ok()?,
+                paths: one.paths().ok()?,
+            })
+        });
+        Self {
+            layers: layers.collect(),
+            removals,
+        }
+    }
+
+    /// Whether `applied` is the result of exactly these matches, so that the twin is left alone.
+    pub fn is_settled(matches: &[&Layer], applied: &[AppliedConfiguration]) -> bool {
+        let before = applied.iter().map(|one| one.instance);
+        before.eq(matches.iter().map(|layer| layer.instance))
+            && applied
+                .iter()
+                .all(|one| one.status != ConfigurationStatus::Refused)
+    }
+
+    /// The merge patch that brings the desired properties to what `matches` give, and the new statuses.
+    ///
+    /// A twin that has left a configuration loses its paths. Those of a deleted one stay, unless it was deleted with its
+    /// settings.
+    pub fn reconcile(
+        &self,
+        matches: &[&Layer],
+        applied: &[AppliedConfiguration],
+        desired: ObjectRef<'_>,
+    ) -> (Object, Vec<AppliedConfiguration>) {
+        let current = Object::from(desired);
+        let mut wanted = current.clone();
+        let is_withdrawn = |one: &&AppliedConfiguration| {
+            self.removals.contains(&one.instance)
+                || self
+                    .layers
+                    .iter()
+                    .any(|layer| layer.instance == one.instance)
+        };
+        for path in applied
+            .iter()
+            .filter(is_withdrawn)
+            .flat_map(|one| &one.paths)
+        {
+            set(
+                &mut wanted,
+                &Vec::from_iter(path.split('.').map(str::to_owned)),
+                None,
+            );
+        }
+        for (path, value) in matches.iter().rev().flat_map(|layer| &layer.paths) {
+            set(&mut wanted, path, Some(value.clone()));
+        }
+        let statuses = matches.iter().enumerate().map(|(rank, layer)| {
+            let won = layer
+                .paths
+                .iter()
+                .filter(|(path, _)| !is_covered(path, &matches[..rank]));
+            let paths = Vec::from_iter(won.map(|(path, _)| path.join(".")));
+            AppliedConfiguration {
+                id: layer.id.clone(),
+                instance: layer.instance,
+                status: if paths.is_empty() {
+                    ConfigurationStatus::Targeted
+                } else {
+                    ConfigurationStatus::Applied
+                },
+                paths,
+            }
+        });
+        (
+            difference(&current, without_nulls(wanted)),
+            statuses.collect(),
+        )
+    }
+
+    /// The statuses of a twin that has no room for the change from `before` to `after`, and so stays as it is.
+    pub fn refuse(
+        before: &[AppliedConfiguration],
+        after: Vec<AppliedConfiguration>,
+    ) -> Vec<AppliedConfiguration> {
+        let find = |all: &[AppliedConfiguration], instance| {
+            all.iter().position(|one| one.instance == instance)
+        };
+        let left = Vec::from_iter(
+            before
+                .iter()
+                .filter(|one| find(&after, one.instance).is_none())
+                .cloned(),
+        );
+        let kept =
+            after.into_iter().map(
+                |one| match find(before, one.instance).map(|at| &before[at]) {
+                    Some(same) if *same == one => one,
+                    other => AppliedConfiguration {
+                        status: ConfigurationStatus::Refused,
+                        paths: other.map(|other| other.paths.clone()).unwrap_or_default(),
+                        ..one
+                    },
+                },
+            );
+        kept.chain(left).collect()
+    }
+
+    /// For each path that one of `matches` wins, who that is.
+    pub fn explain(matches: &[&Layer], desired: ObjectRef<'_>) -> Vec<PathOwner> {
+        let current = Object::from(desired);
+        let mut owners = Vec::new();
+        for (rank, layer) in matches.iter().enumerate() {
+            for (path, _) in layer
+                .paths
+                .iter()
+                .filter(|(path, _)| !is_covered(path, &matches[..rank]))
+            {
+                let mut wanted = current.clone();
+                let paths = matches.iter().rev().flat_map(|layer| &layer.paths);
+                for (inner, value) in paths.filter(|(other, _)| other.starts_with(path)) {
+                    set(&mut wanted, inner, Some(value.clone()));
+                }
+                let losers = matches[rank + 1..].iter();
+                let losers = losers.filter(|loser| {
+                    loser.paths.iter().any(|(other, value)| {
+                        other.starts_with(path)
+                            || path
+                                .strip_prefix(&other[..])
+                                .is_some_and(|rest| has_path(value, rest))
+                    })
+                });
+                owners.push(PathOwner {
+                    path: format!("{}.{}", super::DESIRED, path.join(".")),
+                    configuration: layer.id.clone(),
+                    priority: layer.priority,
+                    is_current: without_nulls(wanted) == current,
+                    overridden: losers.map(|loser| loser.id.clone()).collect(),
+                });
+            }
+        }
+        owners.sort_by(|a, b| a.path.cmp(&b.path));
+        owners
+    }
+}
+
+fn has_path(value: &Value, path: &[String]) -> bool {
+    match (path.split_first(), value) {
+        (Some((name, rest)), Value::Object(object)) => object
+            .0
+            .get(name)
+            .is_some_and(|inner| has_path(inner, rest)),
+        _ => true,
+    }
+}
+
+/// Whether one of the layers sets this path, or one around it.
+fn is_covered(path: &[String], layers: &[&Layer]) -> bool {
+    let mut paths = layers.iter().flat_map(|layer| &layer.paths);
+    paths.any(|(outer, _)| path.starts_with(outer))
+}
+
+/// Replaces the value at a path. A removal also takes the objects around it that it leaves empty.
+pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
+    let Some((name, rest)) = path.split_first() else {
+        return;
+    };
+    let was_there = object.0.remove(name);
+    let now = match (was_there, value) {
+        (_, value) if rest.is_empty() => value,
+        (Some(Value::Object(mut inner)), value) => {
+            let was_empty = inner.is_empty();
+            set(&mut inner, rest, value);
+            (was_empty || !inner.is_empty()).then_some(Value::Object(inner))
+        }
+        (other, None) => other,
+        (_, value) => {
+            let mut inner = Object::default();
+            set(&mut inner, rest, value);
+            Some(Value::Object(inner))
+        }
+    };
+    object.0.extend(now.map(|value| (name.clone(), value)));
+}
+
+/// In a content, null says that a property is absent.
+fn without_nulls(Object(entries): Object) -> Object {
+    let kept = entries.into_iter().filter_map(|(name, value)| match value {
+        Value::Null => None,
+        Value::Object(inner) => Some((name, Value::Object(without_nulls(inner)))),
+        value => Some((name, value)),
+    });
+    Object(kept.collect())
+}
+
+/// The merge patch that makes `wanted` of `current`.
+fn difference(current: &Object, wanted: Object) -> Object {
+    let gone = current
+        .0
+        .keys()
+        .filter(|name| !wanted.0.contains_key(*name));
+    let mut patch = Object(gone.map(|name| (name.clone(), Value::Null)).collect());
+    for (name, value) in wanted.0 {
+        match (current.0.get(&name), value) {
+            (Some(same), value) if *same == value => {}
+            (Some(Value::Object(before)), Value::Object(after)) => {
+                patch
+                    .0
+                    .insert(name, Value::Object(difference(before, after)));
+            }
+            (_, value) => drop(patch.0.insert(name, value)),
+        }
+    }
+    patch
+}

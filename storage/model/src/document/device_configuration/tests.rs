@@ -1,0 +1,205 @@
+use serde_json::json;
+
+use super::*;
+use crate::twin::{SectionChange, Twin, TwinLimits};
+
+fn configuration(instance: u64, priority: i32, content: serde_json::Value) -> DeviceConfiguration {
+    DeviceConfiguration {
+        instance,
+        schema_version: None,
+        labels: BTreeMap::new(),
+        is_for_modules: false,
+        content: content.to_string(),
+        target_condition: "*".into(),
+        priority,
+        metrics: BTreeMap::new(),
+        created_at: Timestamp(instance),
+        updated_at: Timestamp(instance),
+    }
+}
+
+#[derive(Default)]
+struct Device {
+    twin: Twin,
+    applied: Vec<AppliedConfiguration>,
+}
+
+impl Device {
+    fn write(&mut self, patch: Object) {
+        let patch = Patch::new(patch, &Limits::default()).unwrap();
+        let update = TwinUpdate {
+            desired: Some(SectionChange::Merge(patch)),
+            ..TwinUpdate::default()
+        };
+        let updated = update
+            .apply(&self.twin.view(), Timestamp(1), TwinLimits::default())
+            .unwrap();
+        self.twin = Twin::new(updated.bytes.into()).unwrap();
+    }
+
+    fn meet(&mut self, layering: &Layering, ids: &[&str]) -> serde_json::Value {
+        let matches = Vec::from_iter(
+            layering
+                .layers
+                .iter()
+                .filter(|layer| ids.contains(&layer.id.as_str())),
+        );
+        let patch;
+        (patch, self.applied) =
+            layering.reconcile(&matches, &self.applied, self.twin.view().desired);
+        self.write(patch);
+        assert!(Layering::is_settled(&matches, &self.applied));
+        assert!(
+            layering
+                .reconcile(&matches, &self.applied, self.twin.view().desired)
+                .0
+                .is_empty()
+        );
+        serde_json::to_value(self.twin.view().desired).unwrap()
+    }
+}
+
+#[test]
+fn each_path_goes_to_the_highest_priority_and_back_when_a_device_leaves() {
+    let all = vec![
+        (
+            "low".to_owned(),
+            configuration(
+                1,
+                1,
+                json!({"properties.desired": {"a": {"x": 1, "y": 1}, "b": 1}}),
+            ),
+        ),
+        (
+            "old".to_owned(),
+            configuration(2, 5, json!({"properties.desired.b": 2})),
+        ),
+        (
+            "new".to_owned(),
+            configuration(
+                3,
+                5,
+                json!({"properties.desired.b": 3, "properties.desired.a.x": 3}),
+            ),
+        ),
+    ];
+    let layering = Layering::new(all.clone(), Vec::new());
+    let mut device = Device::default();
+    device.write(serde_json::from_str(r#"{"own": true, "a": {"z": 0}}"#).unwrap());
+    assert_eq!(
+        device.meet(&layering, &["low", "old", "new"]),
+        json!({"own": true, "a": {"x": 3, "y": 1}, "b": 3})
+    );
+    let statuses = Vec::from_iter(
+        device
+            .applied
+            .iter()
+            .map(|one| (one.id.as_str(), one.status)),
+    );
+    use ConfigurationStatus::{Applied, Targeted};
+    assert_eq!(
+        statuses,
+        [("new", Applied), ("old", Targeted), ("low", Applied)]
+    );
+
+    device.write(serde_json::from_str(r#"{"b": "by hand"}"#).unwrap());
+    let owners = Layering::explain(
+        &Vec::from_iter(&layering.layers),
+        device.twin.view().desired,
+    );
+    let owners = Vec::from_iter(owners.iter().map(|one| {
+        (
+            &one.path[19..],
+            one.configuration.as_str(),
+            one.is_current,
+            one.overridden.len(),
+        )
+    }));
+    assert_eq!(
+        owners,
+        [
+            ("a", "low", true, 0),
+            ("a.x", "new", true, 0),
+            ("b", "new", false, 2)
+        ]
+    );
+
+    assert_eq!(
+        device.meet(&layering, &["new"]),
+        json!({"own": true, "a": {"x": 3}, "b": 3})
+    );
+    assert_eq!(
+        device.meet(&layering, &["old"]),
+        json!({"own": true, "b": 2})
+    );
+    let applied = device.applied.clone();
+    assert_eq!(
+        device.meet(&Layering::new(all[..1].to_vec(), Vec::new()), &[]),
+        json!({"own": true, "b": 2})
+    );
+    device.applied = applied;
+    assert_eq!(
+        device.meet(&Layering::new(Vec::new(), vec![2]), &[]),
+        json!({"own": true})
+    );
+}
+
+#[test]
+fn a_configuration_that_cannot_work_is_refused_with_its_cause() {
+    let usual = configuration(1, 0, json!({"properties.desired.a": 1}));
+    let targeting = |condition: &str| DeviceConfiguration {
+        target_condition: condition.into(),
+        ..usual.clone()
+    };
+    let measuring = |count| DeviceConfiguration {
+        metrics: (0..count)
+            .map(|number: usize| (number.to_string(), "SELECT deviceId FROM devices".into()))
+            .collect(),
+        ..usual.clone()
+    };
+    for accepted in [
+        targeting(""),
+        targeting("tags.owner = 'O''Neil'"),
+        measuring(MAX_CONFIGURATION_METRICS),
+    ] {
+        assert_eq!(accepted.validate(), Ok(()));
+    }
+    for (refused, cause) in [
+        (targeting("tags.a = 1 AND"), "line 1, column 15"),
+        (
+            targeting("tags.a = 1 GROUP BY tags.b"),
+            "the end of the condition",
+        ),
+        (
+            targeting("properties.desired.a = 1"),
+            "must not depend on properties.desired",
+        ),
+        (
+            targeting("connectionState = 'Connected'"),
+            "must not depend on connectionState",
+        ),
+        (
+            targeting("FROM devices.modules WHERE moduleId = 'm'"),
+            "deviceContent needs",
+        ),
+        (
+            measuring(MAX_CONFIGURATION_METRICS + 1),
+            "at most 5 metrics",
+        ),
+        (
+            configuration(1, 0, json!({"tags.a": 1})),
+            "invalid content key \"tags.a\"",
+        ),
+        (configuration(1, 0, json!({})), "at least one path"),
+        (
+            configuration(1, 0, json!({"properties.desired.a b": 1})),
+            "no twin can hold",
+        ),
+    ] {
+        let error = refused
+            .validate()
+            .and_then(|()| refused.patch(&Limits::default()))
+            .unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+    }
+}

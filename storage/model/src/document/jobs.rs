@@ -1,0 +1,69 @@
+//! The section `jobs` of a hub's settings.
+
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
+use crate::configuration::InvalidConfiguration;
+
+/// The limits of a hub's jobs and configurations, and of the downloads to which jobs lead.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+#[serde(default, deny_unknown_fields)]
+pub struct JobSettings {
+    /// Those that are queued or running. Import and export jobs have the same limit apart.
+    pub max_active_jobs: u32,
+    pub max_configurations: u32,
+    /// How long a job and its records are kept after its end.
+    pub job_history_seconds: u32,
+    /// Downloads by link that one node serves at once.
+    pub max_downloads: u32,
+    /// Of all these together at one node; 0 is no limit.
+    pub max_download_bytes_per_second: u64,
+}
+
+impl Default for JobSettings {
+    fn default() -> Self {
+        Self {
+            max_active_jobs: 100,
+            max_configurations: 100,
+            job_history_seconds: 30 * 24 * 3600,
+            max_downloads: 1000,
+            max_download_bytes_per_second: 0,
+        }
+    }
+}
+
+impl Document for JobSettings {
+    const KIND: DocumentKind = DocumentKind::JobSettings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        self.check()
+            .map_err(|error| InvalidDocument::Content(error.to_string()))
+    }
+}
+
+impl SettingsSection for JobSettings {
+    const NAME: &'static str = "jobs";
+
+    fn check(&self) -> Result<(), InvalidConfiguration> {
+        let (setting, problem) = if self.max_active_jobs > 1000 {
+            ("max_active_jobs", "must be 0 to 1000")
+        } else if self.max_configurations > 1000 {
+            ("max_configurations", "must be 0 to 1000")
+        } else if self.job_history_seconds == 0 {
+            ("job_history_seconds", "must be at least 1")
+        } else if (1..4096).contains(&self.max_download_bytes_per_second) {
+            (
+                "max_download_bytes_per_second",
+                "must be 0 or at least 4096",
+            )
+        } else {
+            return Ok(());
+        };
+        Err(InvalidConfiguration::Setting {
+            key: format!("jobs.{setting}"),
+            problem: problem.to_owned(),
+        })
+    }
+}

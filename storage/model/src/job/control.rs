@@ -1,0 +1,217 @@
+//! A job's row in the catalog: its phase, and the changes that people ask for.
+
+use bincode::{Decode, Encode};
+
+use super::error::InvalidJob;
+use super::share::{Directive, JobCounts, ShareMode};
+use super::spec::{JobId, JobKind};
+use crate::id::PartitionId;
+use crate::time::Timestamp;
+
+/// The state of a job. Every change raises `revision`.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Job {
+    pub id: JobId,
+    /// Higher than that of every earlier job of the hub, also after a restore.
+    pub number: u64,
+    pub kind: JobKind,
+    pub created_at: Timestamp,
+    pub revision: u64,
+    pub phase: JobPhase,
+    pub is_paused: bool,
+    /// Why it is paused or aborted.
+    pub reason: Option<String>,
+    pub ended_at: Option<Timestamp>,
+    /// As of the last change; final once it has ended.
+    pub counts: JobCounts,
+    /// The index of the present wave.
+    pub wave: u32,
+    pub soak_until: Option<Timestamp>,
+    /// By partition; empty for a job without a rollout, which has no limit.
+    pub allowances: Vec<u64>,
+    /// The time up to which the rate is used up, in microseconds.
+    pub(super) paced_until: u64,
+    /// The counts at the last resume, from which failures are counted.
+    pub(super) baseline: JobCounts,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum JobPhase {
+    /// Its start time has not come. No partition knows it.
+    Queued,
+    Running,
+    /// The partitions end their unfinished targets.
+    Ending(JobEnd),
+    Ended(JobEnd),
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum JobEnd {
+    /// Every target has an outcome, good or bad.
+    Completed,
+    /// The time limit has come.
+    Expired,
+    Cancelled,
+    /// Too many targets have failed.
+    Aborted,
+}
+
+/// The `state` of a job's `rolloutStatus`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RolloutState {
+    Waiting,
+    Running,
+    Soaking,
+    Paused,
+    Aborted,
+    Done,
+}
+
+impl Job {
+    /// A queued job. `partitions` is none unless it has a rollout.
+    pub fn new(
+        id: JobId,
+        number: u64,
+        kind: JobKind,
+        at: Timestamp,
+        partitions: Option<u16>,
+    ) -> Self {
+        Self {
+            id,
+            number,
+            kind,
+            created_at: at,
+            revision: 1,
+            phase: JobPhase::Queued,
+            is_paused: false,
+            reason: None,
+            ended_at: None,
+            counts: JobCounts::default(),
+            wave: 0,
+            soak_until: None,
+            allowances: vec![0; partitions.unwrap_or(0).into()],
+            paced_until: 0,
+            baseline: JobCounts::default(),
+        }
+    }
+
+    pub fn has_ended(&self) -> bool {
+        matches!(self.phase, JobPhase::Ended(_))
+    }
+
+    /// Its `status`, in the values that SDKs know.
+    pub fn status(&self) -> &'static str {
+        match self.phase {
+            JobPhase::Queued => "queued",
+            JobPhase::Running | JobPhase::Ending(JobEnd::Completed | JobEnd::Expired) => "running",
+            JobPhase::Ended(JobEnd::Completed | JobEnd::Expired) => "completed",
+            JobPhase::Ending(JobEnd::Cancelled) | JobPhase::Ended(JobEnd::Cancelled) => "cancelled",
+            JobPhase::Ending(JobEnd::Aborted) | JobPhase::Ended(JobEnd::Aborted) => "failed",
+        }
+    }
+
+    pub fn rollout_state(&self) -> RolloutState {
+        match self.phase {
+            JobPhase::Ending(JobEnd::Aborted) | JobPhase::Ended(JobEnd::Aborted) => {
+                RolloutState::Aborted
+            }
+            JobPhase::Ending(_) | JobPhase::Ended(_) => RolloutState::Done,
+            _ if self.is_paused => RolloutState::Paused,
+            JobPhase::Queued => RolloutState::Waiting,
+            JobPhase::Running if self.soak_until.is_some() => RolloutState::Soaking,
+            JobPhase::Running => RolloutState::Running,
+        }
+    }
+
+    /// What a partition is to do; none before the job's start and after its end.
+    pub fn directive(&self, partition: PartitionId) -> Option<Directive> {
+        let mode = match self.phase {
+            JobPhase::Running if self.is_paused => ShareMode::Hold,
+            JobPhase::Running => ShareMode::Run,
+            JobPhase::Ending(JobEnd::Cancelled | JobEnd::Aborted) => ShareMode::Cancel,
+            JobPhase::Ending(JobEnd::Expired) => ShareMode::Expire,
+            JobPhase::Queued | JobPhase::Ending(JobEnd::Completed) | JobPhase::Ended(_) => {
+                return None;
+            }
+        };
+        let allowance = match self.allowances.is_empty() {
+            true => u64::MAX,
+            false => self
+                .allowances
+                .get(usize::from(partition.get()))
+                .copied()
+                .unwrap_or(0),
+        };
+        Some(Directive {
+            revision: self.revision,
+            mode,
+            allowance,
+            wave: if self.allowances.is_empty() {
+                0
+            } else {
+                self.wave + 1
+            },
+        })
+    }
+
+    /// Lets no further target start. A job that is paused already keeps its reason.
+    ///
+    /// # Errors
+    /// The job has ended.
+    pub fn pause(&mut self, reason: impl Into<String>) -> Result<(), InvalidJob> {
+        self.require_open("paused")?;
+        if !self.is_paused {
+            (self.is_paused, self.reason) = (true, Some(reason.into()));
+            self.allowances.fill(0);
+            self.revision += 1;
+        }
+        Ok(())
+    }
+
+    /// Goes on, and counts failures anew from `counts`.
+    ///
+    /// # Errors
+    /// The job has ended.
+    pub fn resume(&mut self, counts: JobCounts) -> Result<(), InvalidJob> {
+        self.require_open("resumed")?;
+        if self.is_paused {
+            (self.is_paused, self.reason, self.baseline) = (false, None, counts);
+            self.revision += 1;
+        }
+        Ok(())
+    }
+
+    /// Cancels it. A job that has ended stays as it is.
+    pub fn cancel(&mut self, at: Timestamp) {
+        match self.phase {
+            JobPhase::Queued => self.end(JobPhase::Ended(JobEnd::Cancelled), at),
+            JobPhase::Running => self.end(JobPhase::Ending(JobEnd::Cancelled), at),
+            JobPhase::Ending(_) | JobPhase::Ended(_) => return,
+        }
+        self.revision += 1;
+    }
+
+    pub(super) fn end(&mut self, phase: JobPhase, at: Timestamp) {
+        (self.phase, self.is_paused, self.soak_until) = (phase, false, None);
+        self.reason.take_if(|_| {
+            !matches!(
+                phase,
+                JobPhase::Ending(JobEnd::Aborted) | JobPhase::Ended(JobEnd::Aborted)
+            )
+        });
+        self.ended_at = self.has_ended().then_some(at);
+    }
+
+    fn require_open(&self, verb: &str) -> Result<(), InvalidJob> {
+        match self.phase {
+            JobPhase::Queued | JobPhase::Running => Ok(()),
+            _ => Err(InvalidJob(format!(
+                "job {} has ended, so it cannot be {verb}",
+                self.id
+            ))),
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! The refusal of a job.
+
+/// Why a job is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidJob(pub String);

@@ -1,0 +1,173 @@
+//! Links to the hub's files, which a job hands to each target in place of `"${file:NAME}"`.
+
+use std::fmt;
+use std::ops::Range;
+use std::str::FromStr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bincode::{Decode, Encode};
+use bytes::Buf as _;
+use serde::Serialize;
+
+use super::error::InvalidJob;
+use crate::file::{CONTAINER, FileContent, FileName};
+use crate::id::{Generation, HubName, PartitionId};
+use crate::key::SymmetricKey;
+use crate::time::Timestamp;
+
+const MAC_BYTES: usize = 16;
+
+/// A file as it was when the job was created.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct JobFile {
+    pub name: FileName,
+    pub content: FileContent,
+    pub sha256: [u8; 32],
+}
+
+/// What a target gets for a file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct FileLink {
+    pub url: String,
+    pub size: u64,
+    /// In lower-case hex.
+    pub sha256: String,
+    pub expires: String,
+}
+
+/// The last segment of a link: 58 characters of base64url that name a record, a file and an expiry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct LinkToken {
+    pub partition: PartitionId,
+    /// The job's number.
+    pub job: u64,
+    /// Names the target within its partition.
+    pub generation: Generation,
+    /// The index in the job's files.
+    pub file: u8,
+    pub expires_at: Timestamp,
+    mac: [u8; MAC_BYTES],
+}
+
+impl LinkToken {
+    pub fn new(
+        key: &SymmetricKey,
+        (partition, job, generation): (PartitionId, u64, Generation),
+        file: u8,
+        expires_at: Timestamp,
+    ) -> Self {
+        let mut token = Self {
+            partition,
+            job,
+            generation,
+            file,
+            expires_at,
+            mac: [0; MAC_BYTES],
+        };
+        let signature = key.sign(&token.signed_bytes());
+        token.mac.copy_from_slice(&signature[..MAC_BYTES]);
+        token
+    }
+
+    /// Compares in constant time.
+    pub fn is_signed_by(&self, key: &SymmetricKey) -> bool {
+        let expected = key.sign(&self.signed_bytes());
+        self.mac
+            .iter()
+            .zip(expected)
+            .fold(0, |differences, (a, b)| differences | (a ^ b))
+            == 0
+    }
+
+    /// The link to `file`, which must be the one that the token names.
+    pub fn link(&self, hub: &HubName, file: &JobFile) -> FileLink {
+        FileLink {
+            url: format!("https://{hub}/{CONTAINER}/d/{self}"),
+            size: file.content.size,
+            sha256: file
+                .sha256
+                .iter()
+                .map(|byte| format!("{byte:02x}"))
+                .collect(),
+            expires: self.expires_at.to_iso(),
+        }
+    }
+
+    fn signed_bytes(&self) -> Vec<u8> {
+        let numbers = [self.job, self.generation.get(), self.expires_at.0].map(u64::to_be_bytes);
+        [
+            &self.partition.get().to_be_bytes()[..],
+            numbers.as_flattened(),
+            &[self.file],
+        ]
+        .concat()
+    }
+
+    fn read(mut bytes: &[u8]) -> Option<Self> {
+        Some(Self {
+            partition: PartitionId(bytes.try_get_u16().ok()?),
+            job: bytes.try_get_u64().ok()?,
+            generation: Generation(bytes.try_get_u64().ok()?),
+            expires_at: Timestamp(bytes.try_get_u64().ok()?),
+            file: bytes.try_get_u8().ok()?,
+            mac: bytes.try_into().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for LinkToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&URL_SAFE_NO_PAD.encode([&self.signed_bytes()[..], &self.mac].concat()))
+    }
+}
+
+impl FromStr for LinkToken {
+    type Err = InvalidJob;
+
+    fn from_str(text: &str) -> Result<Self, InvalidJob> {
+        let token = URL_SAFE_NO_PAD
+            .decode(text)
+            .ok()
+            .as_deref()
+            .and_then(Self::read);
+        token.ok_or_else(|| InvalidJob("the hub has issued no such link".to_owned()))
+    }
+}
+
+/// The distinct names in the placeholders of a JSON text, in order.
+pub fn named_files(json: &str) -> Vec<String> {
+    let mut names = Vec::from_iter(placeholders(json).map(|(_, name)| name));
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// The JSON text with each placeholder replaced by its link. Everything else stays to the byte.
+pub fn with_links(json: &str, link: impl Fn(&str) -> Option<FileLink>) -> String {
+    let (mut filled, mut copied) = (String::new(), 0);
+    for (range, name) in placeholders(json) {
+        if let Some(Ok(link)) = link(&name).as_ref().map(serde_json::to_string) {
+            filled.extend([&json[copied..range.start], &link]);
+            copied = range.end;
+        }
+    }
+    filled + &json[copied..]
+}
+
+/// The strings that are values and have the form `${file:NAME}`, however they are escaped.
+fn placeholders(json: &str) -> impl Iterator<Item = (Range<usize>, String)> {
+    let mut at = 0;
+    let strings = std::iter::from_fn(move || {
+        let start = at + json[at..].find('"')?;
+        let mut values = serde_json::Deserializer::from_str(&json[start..]).into_iter::<String>();
+        let text = values.next()?.ok()?;
+        at = start + values.byte_offset();
+        Some((start..at, text))
+    });
+    strings.filter_map(|(range, text)| {
+        let name = text.strip_prefix("${file:")?.strip_suffix('}')?;
+        let is_key = json[range.end..].trim_start().starts_with(':');
+        (!is_key).then(|| (range, name.to_owned()))
+    })
+}

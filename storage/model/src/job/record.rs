@@ -1,0 +1,220 @@
+//! What a job has done to one target.
+
+use bincode::{Decode, Encode};
+use serde_json::{Value, json};
+
+use super::spec::{JobId, JobKind};
+use crate::id::{Generation, Identity};
+use crate::limits::MAX_JOB_ANSWER_BYTES;
+use crate::time::Timestamp;
+
+/// The record of one target, as `devices.jobs` shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TargetRecord {
+    /// Grows with every change, and fences the next one.
+    pub version: u32,
+    pub kind: JobKind,
+    /// Of the identity when it was selected. One that is created again is another target.
+    pub generation: Generation,
+    pub state: TargetState,
+    pub attempts: u8,
+    /// The wave of its first attempt, from 1; 0 without a rollout.
+    pub wave: u32,
+    pub created_at: Timestamp,
+    pub started_at: Option<Timestamp>,
+    pub updated_at: Timestamp,
+    /// Of the last attempt.
+    pub response: Option<MethodResponse>,
+    pub error: Option<TargetError>,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum TargetState {
+    Pending,
+    /// A leader may have called the method. No other leader calls it for this attempt.
+    Calling {
+        reported_version: u64,
+    },
+    /// The attempt is made, and waits for `succeedWhen`.
+    Awaiting {
+        deadline: Timestamp,
+        /// `$version` of the reported properties when the attempt began.
+        reported_version: u64,
+    },
+    /// An attempt has failed, and another one is allowed.
+    Retrying {
+        not_before: Timestamp,
+        /// When the leader looks at it again, unless its device connects earlier.
+        due: Timestamp,
+        /// It fails if it has not started by then.
+        deadline: Timestamp,
+    },
+    Completed,
+    Failed,
+    Canceled,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct MethodResponse {
+    pub status: i32,
+    /// JSON, or its beginning.
+    pub payload: String,
+    pub is_cut: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TargetError {
+    pub fault: TargetFault,
+    pub description: String,
+}
+
+/// The `code` of a record's error. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
+pub enum TargetFault {
+    DeviceNotFound,
+    DeviceNotOnline,
+    /// The twin cannot hold the update.
+    TwinUpdateRefused,
+    /// The device did not answer the method in time.
+    GatewayTimeout,
+    /// The method may or may not have run. It is never called again.
+    OutcomeUnknown,
+    MethodFailed,
+    ReportedFailure,
+    TimedOut,
+    UnknownTimeZone,
+}
+
+impl TargetState {
+    pub fn has_ended(self) -> bool {
+        matches!(self, Self::Completed | Self::Failed | Self::Canceled)
+    }
+
+    /// When a running target needs the leader's attention.
+    pub fn due(self) -> Option<Timestamp> {
+        match self {
+            Self::Calling { .. } => Some(Timestamp::MAX),
+            Self::Awaiting { deadline, .. } => Some(deadline),
+            Self::Retrying { due, .. } => Some(due),
+            _ => None,
+        }
+    }
+
+    /// Its `status`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Calling { .. } | Self::Awaiting { .. } | Self::Retrying { .. } => "running",
+            Self::Completed => "completed",
+            Self::Failed => "failed",
+            Self::Canceled => "canceled",
+        }
+    }
+}
+
+impl MethodResponse {
+    /// Keeps the first [`MAX_JOB_ANSWER_BYTES`] of the payload.
+    pub fn new(status: i32, payload: &[u8]) -> Self {
+        let kept = &payload[..payload.len().min(MAX_JOB_ANSWER_BYTES)];
+        Self {
+            status,
+            payload: String::from_utf8_lossy(kept).into_owned(),
+            is_cut: kept.len() < payload.len(),
+        }
+    }
+
+    /// A payload that is cut, or is no JSON, becomes a string.
+    fn to_json(&self) -> Value {
+        let payload = match self.payload.as_str() {
+            "" => Value::Null,
+            text if self.is_cut => text.into(),
+            text => serde_json::from_str(text).unwrap_or_else(|_| text.into()),
+        };
+        let mut response = json!({ "status": self.status, "payload": payload });
+        if self.is_cut {
+            response["payloadTruncated"] = true.into();
+        }
+        response
+    }
+}
+
+impl TargetError {
+    pub fn new(fault: TargetFault, description: impl Into<String>) -> Self {
+        Self {
+            fault,
+            description: description.into(),
+        }
+    }
+
+    /// For an identity that does not exist in the generation that was selected.
+    pub fn not_found() -> Self {
+        Self::new(
+            TargetFault::DeviceNotFound,
+            "the device does not exist, or was deleted after the job began",
+        )
+    }
+}
+
+impl TargetRecord {
+    pub fn pending(kind: JobKind, generation: Generation, at: Timestamp) -> Self {
+        Self {
+            version: 0,
+            kind,
+            generation,
+            state: TargetState::Pending,
+            attempts: 0,
+            wave: 0,
+            created_at: at,
+            started_at: None,
+            updated_at: at,
+            response: None,
+            error: None,
+        }
+    }
+
+    /// Source: IoT Hub developer guide, query language, "Job queries".
+    pub fn to_json(&self, job: &JobId, identity: &Identity) -> Value {
+        let outcome = self
+            .response
+            .as_ref()
+            .map(|response| json!({ "deviceMethodResponse": response.to_json() }));
+        let error = self
+            .error
+            .as_ref()
+            .map(|error| json!({ "code": error.fault, "description": error.description }));
+        let fields = [
+            ("deviceId", Some(identity.device.as_str().into())),
+            (
+                "moduleId",
+                identity
+                    .module
+                    .as_ref()
+                    .map(|module| module.as_str().into()),
+            ),
+            ("jobId", Some(job.as_str().into())),
+            ("jobType", Some(self.kind.name().into())),
+            ("status", Some(self.state.name().into())),
+            ("createdDateTimeUtc", Some(self.created_at.to_iso().into())),
+            ("startTimeUtc", self.started_at.map(|at| at.to_iso().into())),
+            (
+                "endTimeUtc",
+                self.state
+                    .has_ended()
+                    .then(|| self.updated_at.to_iso().into()),
+            ),
+            (
+                "lastUpdatedDateTimeUtc",
+                Some(self.updated_at.to_iso().into()),
+            ),
+            ("outcome", outcome),
+            ("error", error),
+            ("attempts", Some(self.attempts.into())),
+            ("wave", (self.wave > 0).then(|| self.wave.into())),
+        ];
+        let present = fields
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        Value::Object(present.collect())
+    }
+}

@@ -1,0 +1,119 @@
+//! A partition's share of a job, and what it exchanges with the coordinator.
+
+use bincode::{Decode, Encode};
+
+use super::spec::{JobId, JobKind};
+
+/// The numbers of targets by their state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct JobCounts {
+    pub pending: u64,
+    /// Those that wait for a retry are among them.
+    pub running: u64,
+    pub succeeded: u64,
+    pub failed: u64,
+    pub canceled: u64,
+    /// Those that have had an attempt, whatever their state.
+    pub started: u64,
+    /// Those that have succeeded without one, because `succeedWhen` held beforehand.
+    pub untouched: u64,
+}
+
+/// What the coordinator tells one partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Directive {
+    /// A share follows only a higher one than it has.
+    pub revision: u64,
+    pub mode: ShareMode,
+    /// How many targets the partition may have started in all.
+    pub allowance: u64,
+    /// The present wave, from 1; 0 without a rollout.
+    pub wave: u32,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub enum ShareMode {
+    /// Nothing starts; what has started goes on.
+    #[default]
+    Hold,
+    Run,
+    /// Unfinished targets are canceled.
+    Cancel,
+    /// Unfinished targets fail, because the job's time is over.
+    Expire,
+}
+
+/// A job's row in one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct JobShare {
+    pub id: JobId,
+    /// The job's [number](super::Job::number).
+    pub number: u64,
+    pub kind: JobKind,
+    pub is_continuous: bool,
+    /// Whether the job hands out links to files.
+    pub has_links: bool,
+    pub directive: Directive,
+    /// The key after which the selection of targets goes on; none once it is complete.
+    pub cursor: Option<Vec<u8>>,
+    pub counts: JobCounts,
+}
+
+/// What a partition's leader tells the coordinator.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ShareReport {
+    pub directive: Directive,
+    pub is_selected: bool,
+    pub counts: JobCounts,
+    /// Pending targets that could start now, as far as the leader has looked.
+    pub demand: u64,
+}
+
+impl JobCounts {
+    pub fn total(&self) -> u64 {
+        self.unfinished() + self.succeeded + self.failed + self.canceled
+    }
+
+    pub fn unfinished(&self) -> u64 {
+        self.pending + self.running
+    }
+}
+
+impl std::iter::Sum for JobCounts {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self {
+            pending: sum.pending + one.pending,
+            running: sum.running + one.running,
+            succeeded: sum.succeeded + one.succeeded,
+            failed: sum.failed + one.failed,
+            canceled: sum.canceled + one.canceled,
+            started: sum.started + one.started,
+            untouched: sum.untouched + one.untouched,
+        })
+    }
+}
+
+impl ShareMode {
+    /// Whether targets may still be added and started, now or later.
+    pub fn is_open(self) -> bool {
+        matches!(self, Self::Hold | Self::Run)
+    }
+}
+
+impl JobShare {
+    /// Whether the partition has nothing left to do for it.
+    pub fn is_done(&self) -> bool {
+        let may_grow =
+            self.directive.mode.is_open() && (self.cursor.is_some() || self.is_continuous);
+        self.counts.unfinished() == 0 && !may_grow
+    }
+
+    /// How many further targets may have their first attempt.
+    pub fn room(&self) -> u64 {
+        match self.directive.mode {
+            ShareMode::Run => self.directive.allowance.saturating_sub(self.counts.started),
+            _ => 0,
+        }
+    }
+}

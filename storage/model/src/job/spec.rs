@@ -1,0 +1,166 @@
+//! What a job does, to whom, and when. It never changes.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+
+use super::error::InvalidJob;
+use super::link::JobFile;
+use super::rollout::Rollout;
+use crate::id::DeviceId;
+use crate::key::SymmetricKey;
+use crate::limits::Limits;
+use crate::query::Source;
+use crate::time::Timestamp;
+use crate::twin::{Object, Patch};
+
+/// The id that a job's creator has chosen. It has the characters of a device's id.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct JobId(DeviceId);
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct JobSpec {
+    pub targets: JobTargets,
+    /// Whether they are devices or modules.
+    pub source: Source,
+    pub action: JobAction,
+    pub start_at: Timestamp,
+    /// None for a continuous rollout that runs until it is cancelled.
+    pub max_duration: Option<Duration>,
+    pub rollout: Option<Rollout>,
+    /// Those that the action names as `${file:NAME}`.
+    pub files: Vec<JobFile>,
+    /// Signs the links to them.
+    pub link_key: SymmetricKey,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum JobTargets {
+    /// For [`Program::of_condition`](crate::query::Program::of_condition).
+    Condition(String),
+    Devices(Vec<DeviceId>),
+    /// The targets for which that job has failed.
+    FailedOf(JobId),
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum JobAction {
+    /// Each part is a JSON object, merged into its section.
+    UpdateTwin {
+        tags: Option<String>,
+        desired: Option<String>,
+    },
+    InvokeMethod {
+        name: String,
+        /// JSON, or empty.
+        payload: String,
+        response_timeout: Duration,
+    },
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum JobKind {
+    UpdateTwin,
+    InvokeMethod,
+}
+
+impl JobId {
+    /// # Errors
+    /// The text breaks the rules of ids, or is `query`, which is a path of its own.
+    pub fn parse(text: &str) -> Result<Self, InvalidJob> {
+        match DeviceId::parse(text) {
+            Ok(_) if text.eq_ignore_ascii_case("query") => Err(InvalidJob(
+                "invalid job id: \"query\" is reserved".to_owned(),
+            )),
+            Ok(id) => Ok(Self(id)),
+            Err(error) => Err(InvalidJob(format!("invalid job id: {error}"))),
+        }
+    }
+
+    pub fn as_str(&self) -> &str {
+        self.0.as_str()
+    }
+}
+
+impl FromStr for JobId {
+    type Err = InvalidJob;
+
+    fn from_str(text: &str) -> Result<Self, InvalidJob> {
+        Self::parse(text)
+    }
+}
+
+impl fmt::Display for JobId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl JobSpec {
+    /// The time limit.
+    pub fn end_at(&self) -> Timestamp {
+        let limited = self
+            .max_duration
+            .map(|most| self.start_at.saturating_add(most));
+        limited.unwrap_or(Timestamp::MAX)
+    }
+
+    pub fn is_continuous(&self) -> bool {
+        self.rollout
+            .as_ref()
+            .is_some_and(|rollout| rollout.continuous)
+    }
+
+    /// Whether a target starts only while it is connected.
+    pub fn needs_connection(&self) -> bool {
+        let awaits_report = self
+            .rollout
+            .as_ref()
+            .is_some_and(|one| one.succeed_when.is_some());
+        awaits_report || !self.files.is_empty() || self.action.kind() == JobKind::InvokeMethod
+    }
+}
+
+impl JobAction {
+    pub fn kind(&self) -> JobKind {
+        match self {
+            Self::UpdateTwin { .. } => JobKind::UpdateTwin,
+            Self::InvokeMethod { .. } => JobKind::InvokeMethod,
+        }
+    }
+
+    /// The JSON in which `${file:NAME}` may stand.
+    pub fn template(&self) -> &str {
+        match self {
+            Self::UpdateTwin { desired, .. } => desired.as_deref().unwrap_or_default(),
+            Self::InvokeMethod { payload, .. } => payload,
+        }
+    }
+
+    /// One part of a twin update as a patch; none if it changes nothing.
+    ///
+    /// # Errors
+    /// It is no object, or no twin can hold it.
+    pub fn patch(json: Option<&str>, limits: &Limits) -> Result<Option<Patch>, InvalidJob> {
+        let invalid = |error: &dyn fmt::Display| InvalidJob(format!("invalid updateTwin: {error}"));
+        let Some(json) = json else { return Ok(None) };
+        let object: Object = serde_json::from_str(json).map_err(|error| invalid(&error))?;
+        let patch = Patch::new(object, limits).map_err(|error| invalid(&error))?;
+        Ok(Some(patch).filter(|patch| !patch.is_empty()))
+    }
+}
+
+impl JobKind {
+    /// Its `type` in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::UpdateTwin => "scheduleUpdateTwin",
+            Self::InvokeMethod => "scheduleDeviceMethod",
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! The coordinator's decisions: when a job starts and ends, and how many targets each partition may start.
+//!
+//! A partition starts no more than its allowance, and the coordinator deals out only what no partition can still use
+//! under the revision that all of them have confirmed. So a rollout stalls without a coordinator, and never overshoots.
+
+use std::time::Duration;
+
+use super::control::{Job, JobEnd, JobPhase};
+use super::rollout::{AbortAction, Rollout};
+use super::share::{JobCounts, ShareReport};
+use super::spec::JobSpec;
+use crate::time::Timestamp;
+
+/// Allowances run at most this far ahead of the rate, in microseconds.
+const PACING_LEAD: u64 = 1_000_000;
+const MICROS_PER_MINUTE: u64 = 60_000_000;
+
+impl Job {
+    /// The job's next state, if it has to change. `reports` has one of each partition, or is empty for a queued job.
+    pub fn advance(&self, spec: &JobSpec, reports: &[ShareReport], now: Timestamp) -> Option<Job> {
+        if reports
+            .iter()
+            .any(|report| report.directive.revision != self.revision)
+        {
+            return None;
+        }
+        let counts: JobCounts = reports.iter().map(|report| report.counts).sum();
+        let is_selected = reports.iter().all(|report| report.is_selected);
+        let mut next = self.clone();
+        match self.phase {
+            JobPhase::Queued if now >= spec.start_at => next.phase = JobPhase::Running,
+            JobPhase::Running
+                if is_selected && counts.unfinished() == 0 && !spec.is_continuous() =>
+            {
+                next.end(JobPhase::Ended(JobEnd::Completed), now);
+            }
+            JobPhase::Running if now >= spec.end_at() => {
+                next.end(JobPhase::Ending(JobEnd::Expired), now)
+            }
+            JobPhase::Running if is_selected && !self.is_paused => {
+                if let Some(rollout) = &spec.rollout {
+                    next.steer(rollout, reports, counts, now);
+                }
+            }
+            JobPhase::Ending(end) if counts.unfinished() == 0 => {
+                next.end(JobPhase::Ended(end), now)
+            }
+            _ => {}
+        }
+        (next != *self).then_some(Job {
+            revision: self.revision + 1,
+            counts,
+            ..next
+        })
+    }
+
+    fn steer(
+        &mut self,
+        rollout: &Rollout,
+        reports: &[ShareReport],
+        counts: JobCounts,
+        now: Timestamp,
+    ) {
+        let limit = |wave: u32| rollout.wave_limit(wave as usize, counts.total());
+        let has_wave_ended = counts.running == 0 && counts.started >= limit(self.wave);
+        if self.abort_if_failing(rollout, counts, has_wave_ended, now) {
+            return;
+        }
+        if has_wave_ended {
+            let soak = Duration::from_secs(rollout.soak_seconds.into());
+            if now < *self.soak_until.get_or_insert(now.saturating_add(soak)) {
+                return;
+            }
+            let reason = format!(
+                "wave {} has ended, and the rollout is manual",
+                self.wave + 1
+            );
+            self.soak_until = None;
+            // Shares of few targets may round to the same count.
+            while counts.started >= limit(self.wave) {
+                self.wave += 1;
+            }
+            if rollout.manual {
+                // A running job can be paused.
+                let _ = self.pause(reason);
+                return;
+            }
+        }
+        self.deal(rollout, reports, limit(self.wave), now);
+    }
+
+    fn abort_if_failing(
+        &mut self,
+        rollout: &Rollout,
+        counts: JobCounts,
+        has_wave_ended: bool,
+        now: Timestamp,
+    ) -> bool {
+        let Some(abort) = rollout.abort else {
+            return false;
+        };
+        let ended =
+            |counts: JobCounts| counts.succeeded.saturating_sub(counts.untouched) + counts.failed;
+        let ended = ended(counts).saturating_sub(ended(self.baseline));
+        let failed = counts.failed.saturating_sub(self.baseline.failed);
+        let is_significant = ended >= abort.min_devices || has_wave_ended;
+        if !is_significant || failed as f64 * 100.0 <= abort.failed_percent * ended as f64 {
+            return false;
+        }
+        let reason = format!(
+            "{failed} of {ended} devices have failed, more than {}%",
+            abort.failed_percent
+        );
+        match abort.action {
+            // A running job can be paused.
+            AbortAction::Pause => drop(self.pause(reason)),
+            AbortAction::Cancel => {
+                self.reason = Some(reason);
+                self.end(JobPhase::Ending(JobEnd::Aborted), now);
+            }
+        }
+        true
+    }
+
+    /// Takes back what partitions cannot use, and deals out what the wave and the rate leave, by demand.
+    fn deal(&mut self, rollout: &Rollout, reports: &[ShareReport], limit: u64, now: Timestamp) {
+        let bound = |report: &ShareReport| report.directive.allowance.max(report.counts.started);
+        let wanted = |report: &ShareReport| report.counts.started.saturating_add(report.demand);
+        let lack = |report: &ShareReport| wanted(report).saturating_sub(bound(report));
+        let mut lacking: u64 = reports.iter().map(lack).sum();
+        let free = limit.saturating_sub(reports.iter().map(bound).sum());
+        let mut grant = self.pace(rollout, free.min(lacking), now);
+        // Rounding favours the first, so they take turns.
+        let first = (self.revision % reports.len().max(1) as u64) as usize;
+        for index in (first..reports.len()).chain(0..first) {
+            let report = &reports[index];
+            let part = grant
+                .saturating_mul(lack(report))
+                .div_ceil(lacking.max(1))
+                .min(lack(report));
+            (grant, lacking) = (grant - part, lacking - lack(report));
+            if let Some(allowance) = self.allowances.get_mut(index) {
+                *allowance = bound(report).min(wanted(report)) + part;
+            }
+        }
+    }
+
+    /// How many of `wanted` starts the rate permits now; they are then used up.
+    fn pace(&mut self, rollout: &Rollout, wanted: u64, now: Timestamp) -> u64 {
+        let Some(rate) = rollout.rate_per_minute.filter(|_| wanted > 0) else {
+            return wanted;
+        };
+        let now = now.as_millis().saturating_mul(1000);
+        let interval = MICROS_PER_MINUTE.div_ceil(u64::from(rate.max(1)));
+        // A start is permitted while its turn is less than the lead away. The bound is for a clock that was set back.
+        let horizon = now.saturating_add(PACING_LEAD);
+        self.paced_until = self.paced_until.min(horizon.saturating_add(interval));
+        let from = self.paced_until.max(now);
+        let permitted = horizon.saturating_sub(from).div_ceil(interval);
+        let granted = permitted.min(wanted);
+        if granted > 0 {
+            self.paced_until = from + granted * interval;
+        }
+        granted
+    }
+}

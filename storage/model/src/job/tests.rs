@@ -1,0 +1,292 @@
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::*;
+use crate::file::{FileContent, FileName, UploadId};
+use crate::id::{Generation, HubName, PartitionId};
+use crate::key::SymmetricKey;
+use crate::limits::MAX_JOB_ANSWER_BYTES;
+use crate::query::Source;
+use crate::time::Timestamp;
+
+const TICK: Duration = Duration::from_millis(200);
+
+fn key(seed: u8) -> SymmetricKey {
+    SymmetricKey::from_bytes(vec![seed; 32]).unwrap()
+}
+
+fn rollout(value: serde_json::Value) -> Result<Rollout, String> {
+    let rollout: Rollout = serde_json::from_value(value).map_err(|error| error.to_string())?;
+    rollout.validate(Source::Devices).map_err(|error| error.0)?;
+    Ok(rollout)
+}
+
+/// A coordinator, and partitions that start at once whatever they may.
+struct Fleet {
+    job: Job,
+    spec: JobSpec,
+    shares: Vec<ShareReport>,
+    now: Timestamp,
+    do_fail: bool,
+}
+
+impl Fleet {
+    fn new(rules: serde_json::Value, pending: &[u64]) -> Self {
+        let now = Timestamp::from_secs(1_800_000_000);
+        let share = |pending: &u64| ShareReport {
+            is_selected: true,
+            demand: *pending,
+            counts: JobCounts {
+                pending: *pending,
+                ..JobCounts::default()
+            },
+            ..ShareReport::default()
+        };
+        Self {
+            job: Job::new(
+                JobId::parse("j").unwrap(),
+                1,
+                JobKind::UpdateTwin,
+                now,
+                Some(pending.len() as u16),
+            ),
+            spec: JobSpec {
+                targets: JobTargets::Condition("*".into()),
+                source: Source::Devices,
+                action: JobAction::UpdateTwin {
+                    tags: None,
+                    desired: None,
+                },
+                start_at: now,
+                max_duration: Some(Duration::from_secs(3600)),
+                rollout: Some(rollout(rules).unwrap()),
+                files: Vec::new(),
+                link_key: key(1),
+            },
+            shares: pending.iter().map(share).collect(),
+            now,
+            do_fail: false,
+        }
+    }
+
+    /// Gives the number of targets that have started.
+    fn run(&mut self, seconds: u64) -> u64 {
+        for _ in 0..seconds * 5 {
+            for (number, share) in (0..).zip(&mut self.shares) {
+                let Some(directive) = self.job.directive(PartitionId(number)) else {
+                    continue;
+                };
+                share.directive = directive;
+                let room = directive.allowance.saturating_sub(share.counts.started);
+                let starts = if directive.mode == ShareMode::Run {
+                    room.min(share.demand)
+                } else {
+                    0
+                };
+                share.demand -= starts;
+                share.counts.pending -= starts;
+                share.counts.started += starts;
+                *(if self.do_fail {
+                    &mut share.counts.failed
+                } else {
+                    &mut share.counts.succeeded
+                }) += starts;
+            }
+            let reports = if self.job.phase == JobPhase::Queued {
+                &[]
+            } else {
+                &self.shares[..]
+            };
+            self.job = self
+                .job
+                .advance(&self.spec, reports, self.now)
+                .unwrap_or(self.job.clone());
+            self.now = self.now.saturating_add(TICK);
+        }
+        self.counts().started
+    }
+
+    fn counts(&self) -> JobCounts {
+        self.shares.iter().map(|share| share.counts).sum()
+    }
+}
+
+#[test]
+fn a_first_wave_that_fails_is_all_that_is_touched_until_somebody_resumes() {
+    let rules =
+        json!({"waves": [10, "10%", "100%"], "abort": {"failedPercent": 5, "minDevices": 50}});
+    let mut fleet = Fleet::new(rules, &[250, 250, 499, 1]);
+    fleet.do_fail = true;
+    assert_eq!(fleet.run(60), 10);
+    assert_eq!(fleet.job.rollout_state(), RolloutState::Paused);
+    assert_eq!(
+        fleet.job.reason.as_deref(),
+        Some("10 of 10 devices have failed, more than 5%")
+    );
+    let counts = fleet.counts();
+    fleet.job.resume(counts).unwrap();
+    assert_eq!(fleet.run(60), 100);
+    fleet.do_fail = false;
+    let counts = fleet.counts();
+    fleet.job.resume(counts).unwrap();
+    assert_eq!((fleet.run(60), fleet.job.status()), (1000, "completed"));
+    assert!(fleet.job.pause("late").is_err());
+}
+
+#[test]
+fn a_wave_is_filled_from_other_partitions_when_its_devices_go_offline() {
+    let mut fleet = Fleet::new(
+        json!({"waves": [10, "100%"], "manual": true, "soakSeconds": 30}),
+        &[100, 100],
+    );
+    fleet.job.phase = JobPhase::Running;
+    fleet.job.allowances = vec![10, 0];
+    fleet.shares[0].demand = 0;
+    assert_eq!(
+        (fleet.run(5), fleet.job.rollout_state()),
+        (10, RolloutState::Soaking)
+    );
+    assert_eq!(
+        (fleet.run(30), fleet.job.rollout_state()),
+        (10, RolloutState::Paused)
+    );
+}
+
+#[test]
+fn starts_keep_to_the_rate_and_are_at_most_a_second_ahead() {
+    for per_minute in [1_u64, 30, 90, 600, 60_000] {
+        let mut fleet = Fleet::new(json!({"ratePerMinute": per_minute}), &[100_000; 3]);
+        for second in 1..=130 {
+            let started = fleet.run(1);
+            assert!(
+                started <= ((second + 1) * per_minute).div_ceil(60),
+                "{per_minute}: {started} in {second} s"
+            );
+            assert!(
+                started >= (second - 1) * per_minute / 60,
+                "{per_minute}: {started} in {second} s"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_rollout_that_cannot_work_is_refused_with_its_cause() {
+    for (value, cause) in [
+        (
+            json!({"waves": [10, 10, "100%"]}),
+            "larger than the one before",
+        ),
+        (
+            json!({"waves": ["50%", "10%", "100%"]}),
+            "larger than the one before",
+        ),
+        (json!({"waves": [10, "50%"]}), "must be 100%"),
+        (json!({"waves": ["ten"]}), "invalid wave ten"),
+        (
+            json!({"waves": ["1%", "100%"], "continuous": true}),
+            "must be counts",
+        ),
+        (json!({"rate": 5}), "unknown field `rate`"),
+        (json!({"retries": 11}), "0 to 10"),
+        (
+            json!({"succeedWhen": "properties.reported.v = "}),
+            "succeedWhen: line 1, column 24",
+        ),
+        (json!({"window": {"from": "22:00", "to": "4"}}), "window.to"),
+        (
+            json!({"window": {"from": "22:00", "to": "04:00", "timeZone": "Mars/Base"}}),
+            "IANA",
+        ),
+    ] {
+        let refused = rollout(value).unwrap_err();
+        assert!(refused.contains(cause), "{refused}");
+    }
+    let waves = rollout(json!({"waves": ["10", "0.5%", "10%", "100%"]})).unwrap();
+    assert_eq!(waves.wave_sizes(1001), [10, 101, 1001]);
+    assert_eq!(
+        serde_json::to_value(&waves.waves).unwrap(),
+        json!(["10", "0.5%", "10%", "100%"])
+    );
+}
+
+#[test]
+fn a_window_crosses_midnight_and_follows_the_change_of_clocks() {
+    let value =
+        json!({"days": ["Sat"], "from": "22:00", "to": "04:00", "timeZone": "Europe/Berlin"});
+    let window: Window = serde_json::from_value(value).unwrap();
+    let is_open = |time, zone| window.is_open(Timestamp::parse_iso(time).unwrap(), zone);
+    // Clocks go forward in the night after Saturday, 28 March 2026.
+    for (time, expected) in [
+        ("2026-03-28T02:00:00Z", false),
+        ("2026-03-28T20:59:59Z", false),
+        ("2026-03-28T21:00:00Z", true),
+        ("2026-03-29T01:59:59Z", true),
+        ("2026-03-29T02:00:00Z", false),
+        ("2026-03-29T21:00:00Z", false),
+    ] {
+        assert_eq!(is_open(time, None), Some(expected), "{time}");
+    }
+    assert_eq!(
+        is_open("2026-03-28T13:00:00Z", Some("Asia/Tokyo")),
+        Some(true)
+    );
+    assert_eq!(is_open("2026-03-28T13:00:00Z", Some("CEST?")), None);
+}
+
+#[test]
+fn placeholders_become_signed_links_and_all_else_stays_as_written() {
+    let json = r#"{"${file:key}": 12345678901234567890, "a": "${file:fw\/2.1}", "b": "see \"${file:x}\""}"#;
+    assert_eq!(named_files(json), ["fw/2.1"]);
+    let file = JobFile {
+        name: FileName::parse("fw/2.1").unwrap(),
+        content: FileContent {
+            upload: UploadId::from_bytes([1; 16]),
+            manifest: [2; 32],
+            size: 7,
+        },
+        sha256: [0xab; 32],
+    };
+    let token = LinkToken::new(
+        &key(1),
+        (PartitionId(3), 4, Generation(5)),
+        0,
+        Timestamp(6000),
+    );
+    let link = token.link(&HubName::parse("hub").unwrap(), &file);
+    let expected = json.replace(
+        r#""${file:fw\/2.1}""#,
+        &serde_json::to_string(&link).unwrap(),
+    );
+    assert_eq!(with_links(json, |_| Some(link.clone())), expected);
+
+    let read: LinkToken = link
+        .url
+        .strip_prefix("https://hub/files/d/")
+        .unwrap()
+        .parse()
+        .unwrap();
+    assert!(read.is_signed_by(&key(1)) && !read.is_signed_by(&key(2)));
+    let mut later = read;
+    later.expires_at = Timestamp::MAX;
+    assert!(!later.is_signed_by(&key(1)));
+}
+
+#[test]
+fn a_record_says_when_an_answer_is_cut() {
+    assert!(!MethodResponse::new(200, &[b'1'; MAX_JOB_ANSWER_BYTES]).is_cut);
+    let cut = MethodResponse::new(200, &[b'1'; MAX_JOB_ANSWER_BYTES + 1]);
+    assert_eq!(
+        (cut.is_cut, cut.payload.len()),
+        (true, MAX_JOB_ANSWER_BYTES)
+    );
+}
+
+#[test]
+fn a_record_keeps_the_beginning_of_a_long_answer() {
+    let limit = crate::limits::MAX_JOB_ANSWER_BYTES;
+    assert!(!super::MethodResponse::new(200, &vec![b'1'; limit]).is_cut);
+    let cut = super::MethodResponse::new(200, &vec![b'1'; limit + 1]);
+    assert_eq!((cut.is_cut, cut.payload.len()), (true, limit));
+}

@@ -1,0 +1,135 @@
+//! Jobs that import the registry from a Blob container, or export it to one.
+//!
+//! Source: IoT Hub developer guide, "Import and export IoT Hub device identities in bulk".
+
+use bincode::{Decode, Encode};
+
+use super::error::InvalidJob;
+use crate::file::CONTAINER;
+use crate::id::HubName;
+use crate::routing::{Endpoint, Secret};
+use crate::time::Timestamp;
+
+/// An import or export job. One runs at a time, the oldest first.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TransferJob {
+    /// A UUID that the hub has chosen.
+    pub id: String,
+    /// Grows with every change, and fences the next one.
+    pub revision: u64,
+    pub spec: TransferSpec,
+    pub status: TransferStatus,
+    pub created_at: Timestamp,
+    pub started_at: Option<Timestamp>,
+    pub ended_at: Option<Timestamp>,
+    /// 0 to 100.
+    pub progress: u8,
+    pub failure_reason: Option<String>,
+    /// What a later coordinator needs to go on, in a versioned form of the runner's own.
+    pub checkpoint: Vec<u8>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TransferSpec {
+    pub kind: TransferKind,
+    /// A container's URL with its signature.
+    pub input_container: Option<Secret>,
+    pub input_blob: Option<String>,
+    pub output_container: Option<Secret>,
+    pub output_blob: Option<String>,
+    pub exclude_keys: bool,
+    /// Whether its creator had ServiceConnect, which twins and configurations need.
+    pub has_twins: bool,
+    pub include_configurations: bool,
+    pub configurations_blob: Option<String>,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TransferKind {
+    Import,
+    Export,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TransferStatus {
+    Enqueued,
+    Running,
+    Completed,
+    Failed,
+    Cancelled,
+}
+
+/// Where the files of an import or export are.
+#[derive(Debug, Clone)]
+pub enum Container {
+    /// A folder of the hub's own files: empty, or ending with a slash.
+    Own(String),
+    /// As a route's storage container.
+    Blob(Box<Endpoint>),
+}
+
+impl Container {
+    /// # Errors
+    /// It is neither `https://{hub}/files/{folder}` nor a container's URL with a signature. The message has no secret.
+    pub fn parse(url: &str, hub: &HubName) -> Result<Self, InvalidJob> {
+        let invalid = || {
+            InvalidJob(format!(
+                "expected the URL of a Blob container with its signature, or https://{hub}/{CONTAINER}/FOLDER"
+            ))
+        };
+        let mut url = url::Url::parse(url.trim()).map_err(|_| invalid())?;
+        let path = url.path().trim_matches('/').to_owned();
+        let (first, folder) = path.split_once('/').unwrap_or((&path, ""));
+        let is_own = url
+            .host_str()
+            .is_some_and(|host| host.eq_ignore_ascii_case(hub.as_str()));
+        if is_own && first == CONTAINER {
+            let folder = percent_encoding::percent_decode_str(folder).decode_utf8_lossy();
+            return Ok(Self::Own(
+                folder
+                    .split_terminator('/')
+                    .flat_map(|name| [name, "/"])
+                    .collect(),
+            ));
+        }
+        let signature = url.query().filter(|query| query.contains("sig="));
+        let signature = signature.ok_or_else(invalid)?.replace(';', "%3B");
+        let (account, name) = path.rsplit_once('/').unwrap_or(("", &path));
+        url.set_query(None);
+        url.set_path(account);
+        if name.is_empty()
+            || !["https", "http"].contains(&url.scheme())
+            || url.as_str().contains(';')
+        {
+            return Err(invalid());
+        }
+        let endpoint = serde_json::from_value(serde_json::json!({
+            "name": name,
+            "containerName": name,
+            "connectionString": format!("BlobEndpoint={url};SharedAccessSignature={signature}"),
+        }));
+        endpoint.map(Self::Blob).map_err(|_| invalid())
+    }
+}
+
+impl TransferJob {
+    /// Ends it, and forgets the signatures of its containers.
+    pub fn end(&mut self, status: TransferStatus, at: Timestamp) {
+        (self.status, self.ended_at, self.checkpoint) = (status, Some(at), Vec::new());
+        (self.spec.input_container, self.spec.output_container) = (None, None);
+        if status == TransferStatus::Completed {
+            self.progress = 100;
+        }
+    }
+
+    pub fn has_ended(&self) -> bool {
+        !matches!(
+            self.status,
+            TransferStatus::Enqueued | TransferStatus::Running
+        )
+    }
+}

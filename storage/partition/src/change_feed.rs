@@ -1,0 +1,86 @@
+//! Tells a leader which identities have changed, so that it evaluates conditions for these alone.
+//!
+//! Nothing of it is stored. A follower of the feed begins with a pass over all rows, and makes another one when it has
+//! fallen too far behind.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use roost_model::Identity;
+
+/// A feed that has more identities waiting gives them up, and says so.
+const MAX_WAITING: usize = 65_536;
+
+/// What has changed about an identity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// Its twin or its record; a new identity, too.
+    Document,
+    /// It has connected or subscribed.
+    Session,
+}
+
+/// The identities that have changed since the feed was opened, each once. Dropping it closes it.
+#[derive(Debug, Clone)]
+pub struct ChangeFeed(Arc<Mutex<Waiting>>);
+
+#[derive(Debug, Default)]
+struct Waiting {
+    with_sessions: bool,
+    identities: BTreeSet<Identity>,
+    has_overflowed: bool,
+}
+
+/// The open feeds of one replica.
+#[derive(Debug, Default)]
+pub(crate) struct ChangeFeeds(Mutex<Vec<Weak<Mutex<Waiting>>>>);
+
+impl ChangeFeed {
+    /// Takes up to `most` identities. Their changes can be read.
+    pub fn take(&self, most: usize) -> Vec<Identity> {
+        let mut waiting = self.0.lock();
+        std::iter::from_fn(|| waiting.identities.pop_first())
+            .take(most)
+            .collect()
+    }
+
+    /// Whether changes were dropped since the last call.
+    pub fn take_overflow(&self) -> bool {
+        std::mem::take(&mut self.0.lock().has_overflowed)
+    }
+}
+
+impl ChangeFeeds {
+    pub(crate) fn open(&self, with_sessions: bool) -> ChangeFeed {
+        let waiting = Arc::new(Mutex::new(Waiting {
+            with_sessions,
+            ..Waiting::default()
+        }));
+        self.0.lock().push(Arc::downgrade(&waiting));
+        ChangeFeed(waiting)
+    }
+
+    /// Call it after the changes are written.
+    pub(crate) fn publish(&self, changes: &[(Identity, Change)]) {
+        if changes.is_empty() {
+            return;
+        }
+        self.0.lock().retain(|feed| {
+            let Some(feed) = feed.upgrade() else {
+                return false;
+            };
+            let waiting = &mut *feed.lock();
+            let wanted = changes
+                .iter()
+                .filter(|(_, change)| waiting.with_sessions || *change == Change::Document);
+            waiting
+                .identities
+                .extend(wanted.map(|(identity, _)| identity.clone()));
+            if waiting.identities.len() > MAX_WAITING {
+                (waiting.identities, waiting.has_overflowed) = (BTreeSet::new(), true);
+            }
+            true
+        });
+    }
+}

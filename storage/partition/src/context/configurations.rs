@@ -1,0 +1,55 @@
+//! The configurations that match each identity, and their counts.
+
+use roost_model::document::{AppliedConfiguration, ConfigurationCounts, ConfigurationStatus};
+use roost_model::{Identity, identity_key};
+
+use super::Context;
+use crate::error::PartitionError;
+use crate::table::PARTITION;
+use crate::table::job::Kind;
+
+impl Context<'_> {
+    /// Replaces an identity's configurations.
+    pub(crate) fn put_configurations(
+        &mut self,
+        identity: &Identity,
+        after: &[AppliedConfiguration],
+    ) -> Result<(), PartitionError> {
+        let tail = Kind::Applied.tail(&identity_key(identity));
+        let before: Vec<AppliedConfiguration> = self.job_row(&tail)?.unwrap_or_default();
+        if before == after {
+            return Ok(());
+        }
+        for one in before.iter().filter(|one| !after.contains(one)) {
+            self.count_configuration(one, |counter| counter.saturating_sub(1))?;
+        }
+        for one in after.iter().filter(|one| !before.contains(one)) {
+            self.count_configuration(one, |counter| counter + 1)?;
+        }
+        match after {
+            [] => self.tx.delete(PARTITION, &tail),
+            _ => self.put_job_row(&tail, &after),
+        }
+        Ok(())
+    }
+
+    fn count_configuration(
+        &mut self,
+        one: &AppliedConfiguration,
+        change: impl Fn(u64) -> u64,
+    ) -> Result<(), PartitionError> {
+        let tail = Kind::Counts.numbered(one.instance);
+        let mut counts: ConfigurationCounts = self.job_row(&tail)?.unwrap_or_default();
+        counts.targeted = change(counts.targeted);
+        match one.status {
+            ConfigurationStatus::Targeted => {}
+            ConfigurationStatus::Applied => counts.applied = change(counts.applied),
+            ConfigurationStatus::Refused => counts.refused = change(counts.refused),
+        }
+        match counts.targeted {
+            0 => self.tx.delete(PARTITION, &tail),
+            _ => self.put_job_row(&tail, &counts),
+        }
+        Ok(())
+    }
+}

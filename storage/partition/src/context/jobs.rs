@@ -1,0 +1,119 @@
+//! Rows of jobs. Whatever changes a row changes its indexes and counters in the same write.
+
+use bincode::{Decode, Encode};
+use roost_model::job::{Job, JobCounts, JobId, JobShare, TargetRecord, TargetState};
+use roost_model::{Identity, identity_key};
+
+use super::Context;
+use crate::error::PartitionError;
+use crate::table::PARTITION;
+use crate::table::job::{self, Kind};
+
+impl Context<'_> {
+    pub(crate) fn job_row<T: Decode<()>>(&self, tail: &[u8]) -> Result<Option<T>, PartitionError> {
+        self.tx
+            .get(PARTITION, tail)?
+            .as_deref()
+            .map(job::decode)
+            .transpose()
+    }
+
+    pub(crate) fn put_job_row(&mut self, tail: &[u8], value: &impl Encode) {
+        self.tx.put(PARTITION, tail, job::encode(value));
+    }
+
+    /// Writes a job of the catalog.
+    pub(crate) fn put_job(&mut self, job: &Job) {
+        self.put_job_row(&Kind::Job.of(&job.id), job);
+        match job::ended_tail(job) {
+            Some(ended) => {
+                self.tx.delete(PARTITION, &Kind::Active.of(&job.id));
+                self.put_job_row(&ended, &job.id);
+            }
+            None => self.put_job_row(&Kind::Active.of(&job.id), &job.id),
+        }
+    }
+
+    /// The partition's share of the job with this id and number.
+    pub(crate) fn share(
+        &self,
+        id: &JobId,
+        number: u64,
+    ) -> Result<Option<JobShare>, PartitionError> {
+        let share: Option<JobShare> = self.job_row(&Kind::Share.of(id))?;
+        Ok(share.filter(|share| share.number == number))
+    }
+
+    pub(crate) fn put_share(&mut self, share: &JobShare) {
+        self.put_job_row(&Kind::Share.of(&share.id), share);
+        match share.is_done() {
+            true => self.tx.delete(PARTITION, &Kind::OpenShare.of(&share.id)),
+            false => self.put_job_row(&Kind::OpenShare.of(&share.id), &share.id),
+        }
+    }
+
+    /// Removes a share with all its records.
+    pub(crate) fn delete_share(&mut self, share: &JobShare) {
+        for kind in [Kind::Share, Kind::ShareSpec, Kind::OpenShare] {
+            self.tx.delete(PARTITION, &kind.of(&share.id));
+        }
+        for kind in [Kind::Record, Kind::Pending, Kind::Running] {
+            self.tx
+                .delete_range(PARTITION, kind.targets_of(share.id.as_str()));
+        }
+        let links = Kind::Link.numbered(share.number)..Kind::Link.numbered(share.number + 1);
+        self.tx.delete_range(PARTITION, links);
+    }
+
+    pub(crate) fn target_record(
+        &self,
+        id: &JobId,
+        identity: &Identity,
+    ) -> Result<Option<TargetRecord>, PartitionError> {
+        self.job_row(&job::record_tail(id, &identity_key(identity)))
+    }
+
+    /// Replaces the record `before` by `after`. The caller puts the share.
+    pub(crate) fn put_target_record(
+        &mut self,
+        share: &mut JobShare,
+        identity: &Identity,
+        before: Option<&TargetRecord>,
+        mut after: TargetRecord,
+    ) -> Result<(), PartitionError> {
+        let key = identity_key(identity);
+        if let Some(before) = before {
+            (after.version, after.updated_at) = (before.version.wrapping_add(1), self.at);
+            count(&mut share.counts, before, |counter| {
+                counter.saturating_sub(1)
+            });
+            if let Some(tail) = job::index_tail(&share.id, &key, before.state) {
+                self.tx.delete_unread(PARTITION, &tail);
+            }
+        }
+        count(&mut share.counts, &after, |counter| counter + 1);
+        match job::index_tail(&share.id, &key, after.state) {
+            Some(tail) => self.tx.put_unread(PARTITION, &tail, &job::encode(&())),
+            None => self.announce_job_record(&share.id, identity, &after)?,
+        }
+        self.put_job_row(&job::record_tail(&share.id, &key), &after);
+        Ok(())
+    }
+}
+
+/// Changes each counter to which a record adds.
+fn count(counts: &mut JobCounts, record: &TargetRecord, change: impl Fn(u64) -> u64) {
+    let by_state = match record.state {
+        TargetState::Pending => &mut counts.pending,
+        TargetState::Completed => &mut counts.succeeded,
+        TargetState::Failed => &mut counts.failed,
+        TargetState::Canceled => &mut counts.canceled,
+        _ => &mut counts.running,
+    };
+    *by_state = change(*by_state);
+    if record.attempts > 0 {
+        counts.started = change(counts.started);
+    } else if record.state == TargetState::Completed {
+        counts.untouched = change(counts.untouched);
+    }
+}

@@ -1,0 +1,74 @@
+//! The commands of jobs and configurations.
+//!
+//! None evaluates a condition, on whose meaning two releases would have to agree for ever. The leader does that, and
+//! logs identities.
+
+mod catalog;
+mod reconcile;
+mod share;
+mod step;
+
+use bincode::{Decode, Encode};
+use roost_model::job::{Job, JobShare, TransferJob};
+use roost_model::{ErrorCode, Identity};
+
+pub use catalog::{CatalogCommand, JobRequest};
+pub use reconcile::{ReconcileTwins, ReconciledTwin};
+pub use share::{AddTargets, DirectShare, DropShare};
+pub use step::{StepAction, StepTargets, TargetStep};
+
+use crate::context::{Context, Stop};
+use crate::desired_change::DesiredChange;
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum JobCommand {
+    Catalog(CatalogCommand),
+    Direct(DirectShare),
+    AddTargets(AddTargets),
+    Step(StepTargets),
+    Drop(DropShare),
+    Reconcile(ReconcileTwins),
+}
+
+/// The result of a [`JobCommand`].
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum JobOutcome {
+    Done,
+    Job(Box<Job>),
+    Transfer(Box<TransferJob>),
+    Share(Box<JobShare>),
+    Changed {
+        /// For each step, whether it was taken as it was meant.
+        taken: Vec<bool>,
+        /// What devices are to be told.
+        desired: Vec<(Identity, DesiredChange)>,
+    },
+    /// Nothing has changed.
+    Refused(ErrorCode, String),
+}
+
+impl JobCommand {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, Stop> {
+        Ok(match self {
+            Self::Catalog(op) => op.apply(context)?,
+            Self::Direct(op) => op.apply(context)?,
+            Self::AddTargets(op) => op.apply(context)?,
+            Self::Step(op) => op.apply(context)?,
+            Self::Drop(op) => op.apply(context)?,
+            Self::Reconcile(op) => op.apply(context)?,
+        })
+    }
+
+    /// Batches and specifications count as large, so that telemetry does not share an entry with many of them.
+    pub(crate) fn size_hint(&self) -> usize {
+        match self {
+            Self::Catalog(CatalogCommand::Advance(_) | CatalogCommand::Control(..))
+            | Self::Drop(_) => 0,
+            Self::Direct(op) if op.spec.is_none() => 0,
+            _ => roost_model::codec::encode(1, self).len(),
+        }
+    }
+}

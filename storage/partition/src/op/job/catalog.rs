@@ -1,0 +1,214 @@
+//! Changes the catalog of a hub's jobs, in partition 0.
+
+use bincode::{Decode, Encode};
+use roost_model::ErrorCode;
+use roost_model::job::{Job, JobCounts, JobId, JobSpec, TransferJob};
+
+use super::JobOutcome;
+use crate::context::Context;
+use crate::error::PartitionError;
+use crate::table::PARTITION;
+use crate::table::job::{self, Kind};
+
+/// Each may be applied twice. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum CatalogCommand {
+    /// Refused if another job has the id, or `max_active` have not ended.
+    Create {
+        id: JobId,
+        spec: Box<JobSpec>,
+        partitions: u16,
+        max_active: u32,
+    },
+    Control(JobId, JobRequest),
+    /// Stores the coordinator's decision, unless the job has changed since it was read.
+    Advance(Box<Job>),
+    /// Removes an ended job with this number, whose shares are gone.
+    Forget(JobId, u64),
+    /// Stores an import or export job whose revision follows the stored one; 1 creates it. An ended one stays as it is.
+    PutTransfer {
+        job: Box<TransferJob>,
+        max_active: u32,
+    },
+    ForgetTransfer(String),
+}
+
+/// What a person asks of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum JobRequest {
+    Pause,
+    /// With the job's present counts.
+    Resume(JobCounts),
+    Cancel,
+}
+
+/// Ended import and export jobs that are kept, whatever their age.
+const MAX_ENDED_TRANSFERS: usize = 1000;
+
+impl CatalogCommand {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
+        match self {
+            Self::Create {
+                id,
+                spec,
+                partitions,
+                max_active,
+            } => create(context, id, &spec, partitions, max_active),
+            Self::Control(id, request) => control(context, &id, request),
+            Self::Advance(next) => {
+                let stored: Option<Job> = context.job_row(&Kind::Job.of(&next.id))?;
+                if stored.is_some_and(|job| {
+                    (job.number, job.revision + 1) == (next.number, next.revision)
+                }) {
+                    context.put_job(&next);
+                }
+                Ok(JobOutcome::Done)
+            }
+            Self::Forget(id, number) => {
+                let stored: Option<Job> = context.job_row(&Kind::Job.of(&id))?;
+                if let Some(ended) = stored
+                    .filter(|job| job.number == number)
+                    .as_ref()
+                    .and_then(job::ended_tail)
+                {
+                    for tail in [
+                        Kind::Job.of(&id),
+                        Kind::Spec.of(&id),
+                        Kind::Newest.numbered(!number),
+                        ended,
+                    ] {
+                        context.tx.delete(PARTITION, &tail);
+                    }
+                }
+                Ok(JobOutcome::Done)
+            }
+            Self::PutTransfer { job, max_active } => put_transfer(context, job, max_active),
+            Self::ForgetTransfer(id) => {
+                context
+                    .tx
+                    .delete(PARTITION, &Kind::Transfer.tail(id.as_bytes()));
+                Ok(JobOutcome::Done)
+            }
+        }
+    }
+}
+
+fn create(
+    context: &mut Context<'_>,
+    id: JobId,
+    spec: &JobSpec,
+    partitions: u16,
+    max_active: u32,
+) -> Result<JobOutcome, PartitionError> {
+    if let Some(job) = context.job_row::<Job>(&Kind::Job.of(&id))? {
+        // The key is drawn for each request.
+        let stored: Option<JobSpec> = context.job_row(&Kind::Spec.of(&id))?;
+        return Ok(
+            match stored.is_some_and(|stored| stored.link_key == spec.link_key) {
+                true => JobOutcome::Job(Box::new(job)),
+                false => JobOutcome::Refused(
+                    ErrorCode::JobAlreadyExists,
+                    format!("a job with the id {id} exists already"),
+                ),
+            },
+        );
+    }
+    let active = Kind::Active.all();
+    if context
+        .tx
+        .collect(PARTITION, &active.start, &active.end)?
+        .len()
+        >= max_active as usize
+    {
+        return Ok(too_many(
+            ErrorCode::ThrottlingMaxActiveJobCountExceeded,
+            max_active,
+        ));
+    }
+    let (number, partitions) = (
+        context.row.next_etag().0,
+        spec.rollout.as_ref().map(|_| partitions),
+    );
+    let job = Job::new(id, number, spec.action.kind(), context.at, partitions);
+    context.put_job_row(&Kind::Spec.of(&job.id), spec);
+    context.put_job_row(&Kind::Newest.numbered(!number), &job.id);
+    context.put_job(&job);
+    Ok(JobOutcome::Job(Box::new(job)))
+}
+
+fn control(
+    context: &mut Context<'_>,
+    id: &JobId,
+    request: JobRequest,
+) -> Result<JobOutcome, PartitionError> {
+    let Some(mut job) = context.job_row::<Job>(&Kind::Job.of(id))? else {
+        return Ok(JobOutcome::Refused(
+            ErrorCode::JobNotFound,
+            format!("there is no job {id}"),
+        ));
+    };
+    let changed = match request {
+        JobRequest::Pause => job.pause("paused on request"),
+        JobRequest::Resume(counts) => job.resume(counts),
+        JobRequest::Cancel => {
+            job.cancel(context.at);
+            Ok(())
+        }
+    };
+    if let Err(ended) = changed {
+        return Ok(JobOutcome::Refused(ErrorCode::GenericConflict, ended.0));
+    }
+    context.put_job(&job);
+    Ok(JobOutcome::Job(Box::new(job)))
+}
+
+/// Answers with the job as it is stored afterwards.
+fn put_transfer(
+    context: &mut Context<'_>,
+    job: Box<TransferJob>,
+    max_active: u32,
+) -> Result<JobOutcome, PartitionError> {
+    let tail = Kind::Transfer.tail(job.id.as_bytes());
+    match context.job_row::<TransferJob>(&tail)? {
+        Some(stored) if stored.has_ended() || stored.revision + 1 != job.revision => {
+            return Ok(JobOutcome::Transfer(Box::new(stored)));
+        }
+        Some(_) => {}
+        None if job.revision != 1 => {
+            return Ok(JobOutcome::Refused(
+                ErrorCode::JobNotFound,
+                format!("there is no job {}", job.id),
+            ));
+        }
+        None => {
+            let all = Kind::Transfer.all();
+            let all = context.tx.collect(PARTITION, &all.start, &all.end)?;
+            let all: Vec<TransferJob> = all
+                .iter()
+                .map(|row| job::decode(row))
+                .collect::<Result<_, _>>()?;
+            let (ended, active): (Vec<_>, Vec<_>) =
+                all.into_iter().partition(TransferJob::has_ended);
+            if active.len() >= max_active as usize {
+                return Ok(too_many(ErrorCode::JobQuotaExceeded, max_active));
+            }
+            let oldest = ended.iter().min_by_key(|one| one.ended_at);
+            if let Some(oldest) = oldest.filter(|_| ended.len() >= MAX_ENDED_TRANSFERS) {
+                context
+                    .tx
+                    .delete(PARTITION, &Kind::Transfer.tail(oldest.id.as_bytes()));
+            }
+        }
+    }
+    context.put_job_row(&tail, &job);
+    Ok(JobOutcome::Transfer(job))
+}
+
+fn too_many(code: ErrorCode, limit: u32) -> JobOutcome {
+    JobOutcome::Refused(
+        code,
+        format!(
+            "{limit} jobs are queued or running, the limit jobs.max_active_jobs: wait for one, or cancel it"
+        ),
+    )
+}

@@ -1,0 +1,72 @@
+//! Brings twins to what their configurations give.
+
+use bincode::{Decode, Encode};
+use roost_model::document::AppliedConfiguration;
+use roost_model::twin::{SectionChange, TwinLimits};
+use roost_model::{Generation, Identity, Patch, Precondition};
+
+use super::JobOutcome;
+use crate::context::{Context, Stop};
+use crate::error::PartitionError;
+use crate::op::update_twin::UpdateTwin;
+use crate::table::job::Kind;
+
+/// Never refused. A twin that has been replaced or has grown meanwhile is left out; the leader looks at it again.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ReconcileTwins {
+    /// Of the hub's settings. A later leader that knows only an older one waits, so that no twin goes back.
+    pub revision: u64,
+    /// The distinct results: a patch of the desired properties, and the configurations that match.
+    pub results: Vec<(Patch, Vec<AppliedConfiguration>)>,
+    pub twins: Vec<ReconciledTwin>,
+    pub limits: TwinLimits,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ReconciledTwin {
+    pub identity: Identity,
+    pub generation: Generation,
+    /// The index of its result.
+    pub result: u32,
+}
+
+impl ReconcileTwins {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
+        context.put_job_row(&Kind::Revision.tail(&[]), &self.revision);
+        let mut desired = Vec::new();
+        for ReconciledTwin {
+            identity,
+            generation,
+            result,
+        } in self.twins
+        {
+            let is_same = context
+                .identity(&identity)?
+                .is_some_and(|found| found.generation == generation);
+            let Some((patch, applied)) = self.results.get(result as usize).filter(|_| is_same)
+            else {
+                continue;
+            };
+            let update = UpdateTwin {
+                identity: identity.clone(),
+                precondition: Precondition::None,
+                replace: false,
+                tags: None,
+                desired: (!patch.is_empty()).then(|| SectionChange::Merge(patch.clone())),
+                limits: self.limits,
+            };
+            match update.apply(context) {
+                Ok(updated) => {
+                    context.put_configurations(&identity, applied)?;
+                    desired.extend(updated.desired.map(|change| (identity, change)));
+                }
+                Err(Stop::Rejected(_)) => {}
+                Err(Stop::Failed(error)) => return Err(error),
+            }
+        }
+        Ok(JobOutcome::Changed {
+            taken: Vec::new(),
+            desired,
+        })
+    }
+}

@@ -1,0 +1,107 @@
+//! Creates a partition's share of a job, directs it, adds its targets, and removes it.
+
+use bincode::{Decode, Encode};
+use roost_model::job::{
+    Directive, JobCounts, JobId, JobShare, JobSpec, TargetError, TargetRecord, TargetState,
+};
+use roost_model::{Generation, Identity};
+
+use super::JobOutcome;
+use crate::context::Context;
+use crate::error::PartitionError;
+use crate::table::job::Kind;
+
+/// Gives a share a newer directive. Answers with the share, or with `Done` if there is none and no `spec` to begin one.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct DirectShare {
+    pub id: JobId,
+    pub number: u64,
+    pub directive: Directive,
+    pub spec: Option<Box<JobSpec>>,
+}
+
+/// Adds those of the identities that have no record. One that does not exist fails at once.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct AddTargets {
+    pub id: JobId,
+    pub number: u64,
+    pub identities: Vec<Identity>,
+    /// Where the selection goes on; none at its end, and for targets that join a continuous job.
+    pub cursor: Option<Vec<u8>>,
+}
+
+/// Removes a share with its records.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct DropShare {
+    pub id: JobId,
+    pub number: u64,
+}
+
+impl DirectShare {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
+        let stored: Option<JobShare> = context.job_row(&Kind::Share.of(&self.id))?;
+        let mut share = match (stored, self.spec) {
+            (Some(share), _) if share.number == self.number => share,
+            // An older share of this id is left from a job that a restored catalog does not know.
+            (older, Some(spec))
+                if older
+                    .as_ref()
+                    .is_none_or(|older| older.number < self.number) =>
+            {
+                older.iter().for_each(|older| context.delete_share(older));
+                context.put_job_row(&Kind::ShareSpec.of(&self.id), &spec);
+                JobShare {
+                    id: self.id,
+                    number: self.number,
+                    kind: spec.action.kind(),
+                    is_continuous: spec.is_continuous(),
+                    has_links: !spec.files.is_empty(),
+                    directive: Directive::default(),
+                    cursor: Some(Vec::new()),
+                    counts: JobCounts::default(),
+                }
+            }
+            _ => return Ok(JobOutcome::Done),
+        };
+        if self.directive.revision > share.directive.revision {
+            share.directive = self.directive;
+        }
+        context.put_share(&share);
+        Ok(JobOutcome::Share(Box::new(share)))
+    }
+}
+
+impl AddTargets {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
+        let share = context.share(&self.id, self.number)?;
+        let Some(mut share) = share.filter(|share| share.directive.mode.is_open()) else {
+            return Ok(JobOutcome::Done);
+        };
+        for identity in &self.identities {
+            if context.target_record(&self.id, identity)?.is_some() {
+                continue;
+            }
+            let record = match context.identity(identity)? {
+                Some(found) => TargetRecord::pending(share.kind, found.generation, context.at),
+                None => TargetRecord {
+                    state: TargetState::Failed,
+                    error: Some(TargetError::not_found()),
+                    ..TargetRecord::pending(share.kind, Generation(0), context.at)
+                },
+            };
+            context.put_target_record(&mut share, identity, None, record)?;
+        }
+        share.cursor = share.cursor.and(self.cursor);
+        context.put_share(&share);
+        Ok(JobOutcome::Done)
+    }
+}
+
+impl DropShare {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
+        if let Some(share) = context.share(&self.id, self.number)? {
+            context.delete_share(&share);
+        }
+        Ok(JobOutcome::Done)
+    }
+}

@@ -1,0 +1,179 @@
+//! Moves targets of a job from one state to the next.
+//!
+//! A record's version is the fence: a step is taken only from the record that the leader has read, and a twin changes
+//! in the same write as its record. So a repeated entry finds nothing to do.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_model::job::{
+    JobId, JobShare, MethodResponse, ShareMode, TargetError, TargetFault, TargetRecord, TargetState,
+};
+use roost_model::twin::{SectionChange, TwinLimits};
+use roost_model::{Identity, Patch, Precondition};
+
+use super::JobOutcome;
+use crate::context::{Context, Stop};
+use crate::desired_change::DesiredChange;
+use crate::error::PartitionError;
+use crate::op::update_twin::UpdateTwin;
+use crate::table::job;
+
+/// Never refused. A start is left out unless the share runs and has room for it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct StepTargets {
+    pub id: JobId,
+    pub number: u64,
+    /// The job's twin update, if a step needs it.
+    pub tags: Option<Patch>,
+    pub desired: Option<Patch>,
+    pub limits: TwinLimits,
+    pub steps: Vec<TargetStep>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TargetStep {
+    pub identity: Identity,
+    /// Of the record that the leader has read.
+    pub version: u32,
+    pub action: StepAction,
+}
+
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum StepAction {
+    /// Starts an attempt by updating the twin.
+    Patch {
+        /// In place of the job's: it has this target's links.
+        desired: Option<Patch>,
+        /// How long it waits for `succeedWhen`; without that it is completed.
+        timeout: Option<Duration>,
+    },
+    /// Starts an attempt. The leader then calls the method.
+    Call,
+    /// Takes back an attempt whose call has reached no device.
+    Undo(TargetState),
+    /// Gives the record this state and error, and a response if there is a new one.
+    Set {
+        state: TargetState,
+        response: Option<MethodResponse>,
+        error: Option<TargetError>,
+    },
+}
+
+impl StepTargets {
+    pub(super) fn apply(mut self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
+        let (mut taken, mut desired) = (Vec::new(), Vec::new());
+        let Some(mut share) = context.share(&self.id, self.number)? else {
+            return Ok(JobOutcome::Changed { taken, desired });
+        };
+        for TargetStep {
+            identity,
+            version,
+            action,
+        } in std::mem::take(&mut self.steps)
+        {
+            let found = context.target_record(&self.id, &identity)?;
+            let found =
+                found.filter(|record| record.version == version && !record.state.has_ended());
+            let Some(before) = found.filter(|record| permits(&share, record, &action)) else {
+                taken.push(false);
+                continue;
+            };
+            let mut record = before.clone();
+            let mut is_as_meant = true;
+            match action {
+                StepAction::Undo(state) => {
+                    (record.state, record.attempts) = (state, record.attempts.saturating_sub(1));
+                    record.started_at = record.started_at.filter(|_| record.attempts > 0);
+                }
+                StepAction::Set {
+                    state,
+                    response,
+                    error,
+                } => {
+                    (record.state, record.error) = (state, error);
+                    record.response = response.or(record.response);
+                }
+                start => match self.start(context, &share, &identity, &mut record, start)? {
+                    Ok(change) => desired.extend(change.map(|change| (identity.clone(), change))),
+                    Err(error) => {
+                        (record.state, record.error) = (TargetState::Failed, Some(error));
+                        is_as_meant = false;
+                    }
+                },
+            }
+            context.put_target_record(&mut share, &identity, Some(&before), record)?;
+            taken.push(is_as_meant);
+        }
+        context.put_share(&share);
+        Ok(JobOutcome::Changed { taken, desired })
+    }
+
+    fn start(
+        &self,
+        context: &mut Context<'_>,
+        share: &JobShare,
+        identity: &Identity,
+        record: &mut TargetRecord,
+        action: StepAction,
+    ) -> Result<Result<Option<DesiredChange>, TargetError>, PartitionError> {
+        if context
+            .identity(identity)?
+            .is_none_or(|found| found.generation != record.generation)
+        {
+            return Ok(Err(TargetError::not_found()));
+        }
+        if record.attempts == 0 {
+            (record.wave, record.started_at) = (share.directive.wave, Some(context.at));
+        }
+        (record.attempts, record.response, record.error) =
+            (record.attempts.saturating_add(1), None, None);
+        if share.has_links {
+            context.put_job_row(
+                &job::link_tail(share.number, record.generation),
+                &(&share.id, identity),
+            );
+        }
+        let StepAction::Patch { desired, timeout } = action else {
+            let reported_version = context.twin(identity)?.view().reported_version;
+            record.state = TargetState::Calling { reported_version };
+            return Ok(Ok(None));
+        };
+        let update = UpdateTwin {
+            identity: identity.clone(),
+            precondition: Precondition::None,
+            replace: false,
+            tags: self.tags.clone().map(SectionChange::Merge),
+            desired: desired
+                .or_else(|| self.desired.clone())
+                .map(SectionChange::Merge),
+            limits: self.limits,
+        };
+        let updated = match update.apply(context) {
+            Ok(updated) => updated,
+            Err(Stop::Failed(error)) => return Err(error),
+            Err(Stop::Rejected(rejection)) => {
+                return Ok(Err(TargetError::new(
+                    TargetFault::TwinUpdateRefused,
+                    rejection.to_string(),
+                )));
+            }
+        };
+        record.state = timeout.map_or(TargetState::Completed, |timeout| TargetState::Awaiting {
+            deadline: context.at.saturating_add(timeout),
+            reported_version: updated.twin.view().reported_version,
+        });
+        Ok(Ok(updated.desired))
+    }
+}
+
+fn permits(share: &JobShare, record: &TargetRecord, action: &StepAction) -> bool {
+    match (action, record.state) {
+        (StepAction::Set { .. }, _) | (StepAction::Undo(_), TargetState::Calling { .. }) => true,
+        (StepAction::Undo(_), _) => false,
+        (_, TargetState::Pending) => share.room() > 0,
+        (_, TargetState::Retrying { .. }) => share.directive.mode == ShareMode::Run,
+        _ => false,
+    }
+}

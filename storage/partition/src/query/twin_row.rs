@@ -1,0 +1,190 @@
+//! Single twins for a leader that evaluates conditions on them, as jobs and configurations need.
+
+use std::cell::{Cell, RefCell};
+use std::ops::ControlFlow;
+
+use roost_model::document::AppliedConfiguration;
+use roost_model::query::{Program, Source};
+use roost_model::{Generation, Identity, Status, TwinRef, identity_key};
+
+use super::candidates::{self, Candidate};
+use super::plan::{KeyRange, Plan, QueryPlan, Way};
+use super::row::Row;
+use super::{QueryFailure, QueryPart, QuerySlice, RowSource};
+use crate::error::PartitionError;
+use crate::reader::{Reader, TargetPage};
+use crate::table::{self, IDENTITY, TWIN};
+
+/// Rows that one call of [`Reader::select_targets`] looks at.
+const SELECTION_ROWS: usize = 32_768;
+
+/// An identity with its twin, as they were together at one moment.
+pub struct TwinRow<'a> {
+    row: Row<'a>,
+    identity: Identity,
+}
+
+impl TwinRow<'_> {
+    pub fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    pub fn twin(&self) -> &TwinRef<'_> {
+        &self.row.twin
+    }
+
+    pub fn generation(&self) -> Generation {
+        self.row
+            .facts()
+            .map_or(Generation(0), |facts| facts.record.generation)
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.row
+            .facts()
+            .is_some_and(|facts| facts.status == Status::Enabled)
+    }
+
+    /// Whether it is of the condition's source, and meets it.
+    pub fn matches(&self, condition: &Program) -> bool {
+        self.row.is_module() == (condition.source == Source::Modules)
+            && condition.keeps(&|slot| self.row.value(condition.lookup(*slot)))
+    }
+
+    /// The configurations that matched when it was last reconciled.
+    pub fn configurations(&self) -> Vec<AppliedConfiguration> {
+        self.row.configurations()
+    }
+}
+
+impl std::fmt::Debug for TwinRow<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "TwinRow({})", self.identity)
+    }
+}
+
+/// All of these block on the disk, and fail on a database error or a damaged row.
+impl Reader {
+    /// The next identities after a cursor that meet a condition, found as a query finds them.
+    pub fn select_targets(
+        &self,
+        condition: &Program,
+        after: &[u8],
+        most: u32,
+    ) -> Result<TargetPage, PartitionError> {
+        let slice = QuerySlice {
+            after: (!after.is_empty()).then(|| after.to_vec()),
+            beyond: None,
+            limit: most,
+            bytes: u32::MAX,
+        };
+        let looked_at = Cell::new(0);
+        let go_on = || looked_at.replace(looked_at.get() + 1) < SELECTION_ROWS;
+        let run = self.query(condition, &slice, &go_on).map_err(unreadable)?;
+        let QueryPart::Rows { rows, .. } = run.part else {
+            return Ok((Vec::new(), None));
+        };
+        let targets = rows
+            .iter()
+            .map(|row| table::identity::parse_key(&row.place.key));
+        Ok((targets.collect::<Result<_, _>>()?, run.next))
+    }
+
+    /// What `look` makes of each identity's twin; it is given `None` for one that does not exist.
+    pub fn map_twins<T>(
+        &self,
+        identities: &[Identity],
+        look: impl Fn(usize, Option<&TwinRow<'_>>) -> T,
+    ) -> Result<Vec<T>, PartitionError> {
+        self.with_source(|source| {
+            let each = identities.iter().enumerate().map(|(index, identity)| {
+                let key = identity_key(identity);
+                let stored = source.prefix.key(&key);
+                let Some(record) = source.view.get(IDENTITY, &stored)? else {
+                    return Ok(look(index, None));
+                };
+                let twin = source.view.get(TWIN, &stored)?;
+                let candidate = Candidate {
+                    key: &key,
+                    twin: twin.as_deref(),
+                    identity: Some(&record),
+                };
+                let row = TwinRow {
+                    row: Row::new(source, &candidate)?,
+                    identity: identity.clone(),
+                };
+                Ok(look(index, Some(&row)))
+            });
+            each.collect()
+        })
+    }
+
+    /// What `look` finds in the next `most` twins after a cursor, and the next cursor; none at the end.
+    pub fn scan_twins<T>(
+        &self,
+        after: &[u8],
+        most: usize,
+        look: impl Fn(&TwinRow<'_>) -> Option<T>,
+    ) -> Result<(Vec<T>, Option<Vec<u8>>), PartitionError> {
+        let ranges = vec![KeyRange {
+            from: Vec::new(),
+            to: None,
+        }];
+        let plan = Plan {
+            name: QueryPlan::Scan,
+            way: Way::Ranges {
+                ranges,
+                stored_twins: false,
+            },
+            index: None,
+        };
+        self.with_source(|source| {
+            let (mut found, mut seen, mut cursor) = (Vec::new(), 0, Ok(None));
+            let walked = candidates::walk(source, &plan, Some(after), &mut |candidate| {
+                let row = Row::new(source, &candidate).and_then(|row| {
+                    Ok(TwinRow {
+                        row,
+                        identity: table::identity::parse_key(candidate.key)?,
+                    })
+                });
+                seen += 1;
+                cursor = row.map(|row| {
+                    found.extend(look(&row));
+                    (seen >= most).then(|| candidate.key.to_vec())
+                });
+                match cursor {
+                    Ok(None) => ControlFlow::Continue(()),
+                    _ => ControlFlow::Break(()),
+                }
+            });
+            walked.map_err(unreadable)?;
+            Ok((found, cursor?))
+        })
+    }
+
+    fn with_source<T>(
+        &self,
+        read: impl Fn(&RowSource<'_>) -> Result<T, PartitionError>,
+    ) -> Result<T, PartitionError> {
+        let _guard = self.shared.export_guard();
+        self.read(|rows, _| {
+            let view = rows.store.view();
+            let source = RowSource {
+                view: &view,
+                prefix: rows.prefix,
+                sessions: &self.shared.sessions,
+                has_records: false,
+                first_error: RefCell::default(),
+            };
+            let result = read(&source);
+            source.first_error.take().map_or(result, Err)
+        })
+    }
+}
+
+fn unreadable(failure: QueryFailure) -> PartitionError {
+    match failure {
+        QueryFailure::Partition(error) => error,
+        other => PartitionError::row("twin", other),
+    }
+}

@@ -1,0 +1,218 @@
+//! Jobs, the records of their targets, and the counts of configurations.
+
+use std::ops::Range;
+
+use bincode::Decode;
+use roost_model::document::ConfigurationCounts;
+use roost_model::job::{Job, JobId, JobShare, JobSpec, TargetRecord, TargetState, TransferJob};
+use roost_model::{Generation, Identity, Timestamp, identity_key};
+
+use super::Reader;
+use crate::change_feed::ChangeFeed;
+use crate::error::PartitionError;
+use crate::table::job::{self, Kind};
+use crate::table::{self, PARTITION};
+
+/// Targets, and the cursor after the last row that was read; none at the end.
+pub type TargetPage = (Vec<Identity>, Option<Vec<u8>>);
+
+/// All of these fail on a database error or a damaged row.
+impl Reader {
+    /// Opens a feed of the identities whose twin or record changes, and of those that connect or subscribe if asked.
+    pub fn follow_changes(&self, with_sessions: bool) -> ChangeFeed {
+        self.shared.change_feeds.open(with_sessions)
+    }
+
+    pub fn job(&self, id: &JobId) -> Result<Option<Job>, PartitionError> {
+        self.job_row(&Kind::Job.of(id))
+    }
+
+    pub fn job_spec(&self, id: &JobId) -> Result<Option<JobSpec>, PartitionError> {
+        self.job_row(&Kind::Spec.of(id))
+    }
+
+    /// The jobs that have not ended.
+    pub fn active_jobs(&self) -> Result<Vec<Job>, PartitionError> {
+        self.indexed_rows(Kind::Active.all(), Kind::Job, usize::MAX)
+    }
+
+    /// The newest jobs whose numbers are below `before`.
+    pub fn jobs_before(&self, before: u64, most: usize) -> Result<Vec<Job>, PartitionError> {
+        let from = [&Kind::Newest.numbered(!before)[..], &[0]].concat();
+        self.indexed_rows(from..Kind::Newest.all().end, Kind::Job, most)
+    }
+
+    /// The first jobs that have ended before a time.
+    pub fn jobs_ended_before(
+        &self,
+        time: Timestamp,
+        most: usize,
+    ) -> Result<Vec<Job>, PartitionError> {
+        self.indexed_rows(
+            Kind::Ended.all().start..Kind::Ended.numbered(time.0),
+            Kind::Job,
+            most,
+        )
+    }
+
+    /// All import and export jobs.
+    pub fn transfer_jobs(&self) -> Result<Vec<TransferJob>, PartitionError> {
+        self.job_rows(&Kind::Transfer.all(), usize::MAX, |_, value| {
+            job::decode(value)
+        })
+    }
+
+    pub fn job_share(&self, id: &JobId) -> Result<Option<JobShare>, PartitionError> {
+        self.job_row(&Kind::Share.of(id))
+    }
+
+    pub fn job_share_spec(&self, id: &JobId) -> Result<Option<JobSpec>, PartitionError> {
+        self.job_row(&Kind::ShareSpec.of(id))
+    }
+
+    /// The shares for which this partition has work left.
+    pub fn open_job_shares(&self) -> Result<Vec<JobShare>, PartitionError> {
+        self.indexed_rows(Kind::OpenShare.all(), Kind::Share, usize::MAX)
+    }
+
+    pub fn target_record(
+        &self,
+        id: &JobId,
+        identity: &Identity,
+    ) -> Result<Option<TargetRecord>, PartitionError> {
+        self.job_row(&job::record_tail(id, &identity_key(identity)))
+    }
+
+    /// The job and the target that a link names.
+    pub fn link_target(
+        &self,
+        number: u64,
+        generation: Generation,
+    ) -> Result<Option<(JobId, Identity)>, PartitionError> {
+        self.job_row(&job::link_tail(number, generation))
+    }
+
+    /// A job's pending targets after a cursor, in the order in which they start. An empty cursor is the beginning.
+    pub fn pending_targets(
+        &self,
+        id: &JobId,
+        after: &[u8],
+        most: usize,
+    ) -> Result<TargetPage, PartitionError> {
+        self.target_page(
+            Kind::Pending.targets_of(id.as_str()),
+            after,
+            most,
+            |tail, _| job::indexed_target(id, tail).map(Some),
+        )
+    }
+
+    /// As [`Reader::pending_targets`], of the running targets whose [due](TargetState::due) time lies in a range.
+    pub fn running_targets(
+        &self,
+        id: &JobId,
+        due: std::ops::RangeInclusive<Timestamp>,
+        after: &[u8],
+        most: usize,
+    ) -> Result<TargetPage, PartitionError> {
+        let all = Kind::Running.targets_of(id.as_str());
+        let at =
+            |time: &Timestamp, rest: &[u8]| [&all.start[..], &time.0.to_be_bytes(), rest].concat();
+        // No byte of an id is 0xff.
+        let range = at(due.start(), &[])..at(due.end(), &[u8::MAX]);
+        self.target_page(range, after, most, |tail, _| {
+            job::indexed_target(id, tail).map(Some)
+        })
+    }
+
+    /// The failed targets among a job's next `most` records.
+    pub fn failed_targets(
+        &self,
+        id: &JobId,
+        after: &[u8],
+        most: usize,
+    ) -> Result<TargetPage, PartitionError> {
+        self.target_page(
+            Kind::Record.targets_of(id.as_str()),
+            after,
+            most,
+            |tail, value| {
+                let has_failed = job::decode::<TargetRecord>(value)?.state == TargetState::Failed;
+                let key = job::split_record_key(&tail[2..])?.1;
+                has_failed
+                    .then(|| table::identity::parse_key(key))
+                    .transpose()
+            },
+        )
+    }
+
+    /// By the configurations' instances.
+    pub fn configuration_counts(&self) -> Result<Vec<(u64, ConfigurationCounts)>, PartitionError> {
+        self.job_rows(&Kind::Counts.all(), usize::MAX, |tail, value| {
+            let instance = tail.last_chunk().copied().map_or(0, u64::from_be_bytes);
+            Ok((instance, job::decode(value)?))
+        })
+    }
+
+    /// The revision of the hub's settings that twins were last reconciled with.
+    pub fn reconciled_revision(&self) -> Result<u64, PartitionError> {
+        Ok(self.job_row(&Kind::Revision.tail(&[]))?.unwrap_or(0))
+    }
+
+    fn target_page(
+        &self,
+        range: Range<Vec<u8>>,
+        after: &[u8],
+        most: usize,
+        target: impl Fn(&[u8], &[u8]) -> Result<Option<Identity>, PartitionError>,
+    ) -> Result<TargetPage, PartitionError> {
+        let from = [after, &[0]].concat().clamp(range.start, range.end.clone());
+        let rows = self.job_rows(&(from..range.end), most, |tail, value| {
+            Ok((tail.to_vec(), target(tail, value)?))
+        })?;
+        let cursor = rows
+            .last()
+            .filter(|_| rows.len() >= most)
+            .map(|(tail, _)| tail.clone());
+        Ok((
+            rows.into_iter().filter_map(|(_, target)| target).collect(),
+            cursor,
+        ))
+    }
+
+    /// The rows of a kind for the ids that an index lists.
+    fn indexed_rows<T: Decode<()>>(
+        &self,
+        index: Range<Vec<u8>>,
+        kind: Kind,
+        most: usize,
+    ) -> Result<Vec<T>, PartitionError> {
+        let ids: Vec<JobId> = self.job_rows(&index, most, |_, value| job::decode(value))?;
+        ids.iter()
+            .filter_map(|id| self.job_row(&kind.of(id)).transpose())
+            .collect()
+    }
+
+    fn job_rows<T>(
+        &self,
+        range: &Range<Vec<u8>>,
+        most: usize,
+        read: impl Fn(&[u8], &[u8]) -> Result<T, PartitionError>,
+    ) -> Result<Vec<T>, PartitionError> {
+        self.read(|rows, _| {
+            let found = rows.scan(PARTITION, &range.start, &range.end).take(most);
+            found
+                .map(|row| row.and_then(|(tail, value)| read(&tail, &value)))
+                .collect()
+        })
+    }
+
+    fn job_row<T: Decode<()>>(&self, tail: &[u8]) -> Result<Option<T>, PartitionError> {
+        self.read(|rows, _| {
+            rows.get(PARTITION, tail)?
+                .as_deref()
+                .map(job::decode)
+                .transpose()
+        })
+    }
+}

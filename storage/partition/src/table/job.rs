@@ -1,0 +1,212 @@
+//! Rows of jobs and configurations, under one tag of the partition's own table.
+//!
+//! ```text
+//! the catalog, in partition 0
+//! 6, 0, id                               Job
+//! 6, 1, id                               JobSpec
+//! 6, 2, !number                          id: the newest first
+//! 6, 3, id                               id: jobs that have not ended
+//! 6, 4, time of the end, id              id
+//! 6, 5, id                               TransferJob
+//! in every partition
+//! 6, 6, id                               JobShare
+//! 6, 7, id                               JobSpec, with this partition's devices only
+//! 6, 8, id                               id: shares with work left
+//! 6, 9, id, 0, identity key              TargetRecord
+//! 6, 10, id, 0, hash, identity key       nothing: pending targets, in the order in which they start
+//! 6, 11, id, 0, due time, identity key   nothing: running targets
+//! 6, 12, number, generation              id and identity: targets that were given links
+//! 6, 13, identity key                    the configurations that match it
+//! 6, 14, instance                        ConfigurationCounts
+//! 6, 15                                  the revision of the hub's settings that twins were last reconciled with
+//! ```
+//!
+//! Numbers are u64, big-endian.
+
+use std::ops::Range;
+
+use bincode::{Decode, Encode};
+use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
+use roost_model::job::{
+    Job, JobCounts, JobId, JobShare, JobSpec, TargetRecord, TargetState, TransferJob,
+};
+use roost_model::{Generation, Identity, codec};
+
+use super::identity;
+use crate::error::PartitionError;
+
+const VERSION: u8 = 1;
+pub(crate) const TAG: u8 = 6;
+
+/// The second byte of a tail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Job = 0,
+    Spec = 1,
+    Newest = 2,
+    Active = 3,
+    Ended = 4,
+    Transfer = 5,
+    Share = 6,
+    ShareSpec = 7,
+    OpenShare = 8,
+    Record = 9,
+    Pending = 10,
+    Running = 11,
+    Link = 12,
+    Applied = 13,
+    Counts = 14,
+    Revision = 15,
+}
+
+impl Kind {
+    pub(crate) fn tail(self, rest: &[u8]) -> Vec<u8> {
+        [&[TAG, self as u8], rest].concat()
+    }
+
+    pub(crate) fn of(self, id: &JobId) -> Vec<u8> {
+        self.tail(id.as_str().as_bytes())
+    }
+
+    pub(crate) fn numbered(self, number: u64) -> Vec<u8> {
+        self.tail(&number.to_be_bytes())
+    }
+
+    /// The tails of all rows of this kind.
+    pub(crate) fn all(self) -> Range<Vec<u8>> {
+        self.tail(&[])..vec![TAG, self as u8 + 1]
+    }
+
+    /// The tails of one job's rows for its targets.
+    pub(crate) fn targets_of(self, id: &str) -> Range<Vec<u8>> {
+        let bound = |last| self.tail(&[id.as_bytes(), &[last]].concat());
+        bound(0)..bound(1)
+    }
+}
+
+pub(crate) fn record_tail(id: &JobId, key: &[u8]) -> Vec<u8> {
+    [&Kind::Record.targets_of(id.as_str()).start, key].concat()
+}
+
+/// The tail under which an unfinished target is found.
+pub(crate) fn index_tail(id: &JobId, key: &[u8], state: TargetState) -> Option<Vec<u8>> {
+    let (kind, order) = match state {
+        TargetState::Pending => {
+            let hash = crc32c::crc32c_append(crc32c::crc32c(id.as_str().as_bytes()), key);
+            // A CRC is linear, so ids that differ alike would stay neighbours in every job.
+            (
+                Kind::Pending,
+                u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15),
+            )
+        }
+        running => (Kind::Running, running.due()?.0),
+    };
+    Some(
+        [
+            &kind.targets_of(id.as_str()).start[..],
+            &order.to_be_bytes(),
+            key,
+        ]
+        .concat(),
+    )
+}
+
+/// The target in a tail that [`index_tail`] has made.
+pub(crate) fn indexed_target(id: &JobId, tail: &[u8]) -> Result<Identity, PartitionError> {
+    identity::parse_key(
+        tail.get(2 + id.as_str().len() + 1 + 8..)
+            .unwrap_or_default(),
+    )
+}
+
+/// The job and the identity's key in what follows the kind of a record.
+pub(crate) fn split_record_key(rest: &[u8]) -> Result<(JobId, &[u8]), PartitionError> {
+    let mut parts = rest.splitn(2, |byte| *byte == 0);
+    let id = parts
+        .next()
+        .and_then(|id| std::str::from_utf8(id).ok()?.parse().ok());
+    id.zip(parts.next())
+        .ok_or_else(|| PartitionError::row("partition", "a key names no job"))
+}
+
+pub(crate) fn ended_tail(job: &Job) -> Option<Vec<u8>> {
+    Some(
+        [
+            &Kind::Ended.numbered(job.ended_at?.0),
+            job.id.as_str().as_bytes(),
+        ]
+        .concat(),
+    )
+}
+
+pub(crate) fn link_tail(number: u64, generation: Generation) -> Vec<u8> {
+    [
+        &Kind::Link.numbered(number)[..],
+        &generation.get().to_be_bytes(),
+    ]
+    .concat()
+}
+
+pub(crate) fn encode(value: &impl Encode) -> Vec<u8> {
+    codec::encode(VERSION, value)
+}
+
+pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
+    codec::decode(VERSION, bytes)
+        .map(|(_, value)| value)
+        .map_err(|error| PartitionError::row("partition", error))
+}
+
+/// Decodes a row of a backup, and checks that no sum of its counters can overflow.
+pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+    const HIGHEST_COUNT: u64 = 1 << 40;
+    const HIGHEST_REVISION: u64 = 1 << 62;
+    let are_small = |counts: &[u64]| counts.iter().all(|count| *count <= HIGHEST_COUNT);
+    let is_counted = |one: JobCounts| {
+        are_small(&[
+            one.pending,
+            one.running,
+            one.succeeded,
+            one.failed,
+            one.canceled,
+            one.started,
+            one.untouched,
+        ])
+    };
+    let is_id = |id: &JobId| JobId::parse(id.as_str()).is_ok();
+    let is_sound = match tail.get(1) {
+        Some(0) => {
+            let job: Job = decode(value)?;
+            let is_bounded = job.revision.max(job.number) <= HIGHEST_REVISION && job.wave < 1 << 16;
+            is_bounded
+                && is_counted(job.counts)
+                && are_small(&job.allowances)
+                && tail == Kind::Job.of(&job.id)
+        }
+        Some(1 | 7) => decode::<JobSpec>(value).map(|_| true)?,
+        Some(2..=4 | 8) => is_id(&decode(value)?),
+        Some(5) => decode::<TransferJob>(value)?.revision <= HIGHEST_REVISION,
+        Some(6) => {
+            let share: JobShare = decode(value)?;
+            is_counted(share.counts)
+                && share.number <= HIGHEST_REVISION
+                && tail == Kind::Share.of(&share.id)
+        }
+        Some(9) => {
+            identity::parse_key(split_record_key(&tail[2..])?.1)?;
+            decode::<TargetRecord>(value).map(|_| true)?
+        }
+        Some(10 | 11) => true,
+        Some(12) => is_id(&decode::<(JobId, Identity)>(value)?.0),
+        Some(13) => decode::<Vec<AppliedConfiguration>>(value).map(|_| true)?,
+        Some(14) => {
+            let counts: ConfigurationCounts = decode(value)?;
+            are_small(&[counts.targeted, counts.applied, counts.refused])
+        }
+        Some(15) => decode::<u64>(value).map(|_| true)?,
+        _ => false,
+    };
+    is_sound
+        .then_some(())
+        .ok_or_else(|| PartitionError::row("partition", "a row of jobs is malformed"))
+}

@@ -1,0 +1,156 @@
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{call, desired, fleet, get, query, twin_job, wait_for};
+use crate::fixture::{Publish, RawMqtt, TestDevice, node, owner};
+
+fn listen(device: &TestDevice) -> RawMqtt {
+    let mut client = device.attach(node(2));
+    client.subscribed(&[("$iothub/methods/POST/#", 0)]);
+    client
+}
+
+/// Answers the next method, and returns its payload.
+fn answer(client: &mut RawMqtt, status: u16) -> Value {
+    let (topic, payload) = client.expect_publish();
+    let (_, request) = topic.split_once('?').unwrap();
+    let topic = format!("$iothub/methods/res/{status}/?{request}");
+    client.send(&Publish::new(&topic, r#"{"done":true}"#).bytes());
+    serde_json::from_slice(&payload).unwrap()
+}
+
+fn method_job(condition: &str, payload: &Value) -> Value {
+    json!({"type": "scheduleDeviceMethod", "queryCondition": condition,
+        "cloudToDeviceMethod": {"methodName": "update", "payload": payload}})
+}
+
+#[tokio::test]
+async fn a_twin_job_changes_each_target_once_and_has_a_record_for_it() {
+    let (devices, condition) = fleet("job-twins", 12).await;
+    let (path, job) = (
+        "/jobs/v2/job-twins",
+        twin_job(&condition, json!({"interval": 60})),
+    );
+    let preview = call(Method::PUT, &format!("{path}?dryRun=true"), job.clone()).await;
+    assert_eq!(preview["deviceCount"], 12);
+    call(Method::PUT, path, job).await;
+    let done = wait_for(path, "/status", "completed").await;
+    assert_eq!(done["deviceJobStatistics"]["succeededCount"], 12);
+    for device in &devices {
+        let desired = desired(device).await;
+        assert_eq!(
+            (&desired["interval"], &desired["$version"]),
+            (&json!(60), &json!(2))
+        );
+    }
+    let records = query(
+        "SELECT status, COUNT() AS n FROM devices.jobs WHERE jobId = 'job-twins' GROUP BY status",
+    );
+    assert_eq!(records.await, json!([{"status": "completed", "n": 12}]));
+}
+
+#[tokio::test]
+async fn a_job_waits_for_its_start_and_can_be_cancelled() {
+    let (path, mut job) = (
+        "/jobs/v2/job-later",
+        twin_job("deviceId = 'nobody'", json!({"a": 1})),
+    );
+    job["startTime"] = "2999-01-01T00:00:00Z".into();
+    assert_eq!(call(Method::PUT, path, job).await["status"], "queued");
+    let queued = get("/jobs/v2/query?jobStatus=queued&jobType=scheduleUpdateTwin").await;
+    assert!(
+        queued
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|job| job["jobId"] == "job-later")
+    );
+    let cancelled = call(Method::POST, &format!("{path}/cancel"), Value::Null).await;
+    assert_eq!(cancelled["status"], "cancelled");
+}
+
+#[tokio::test]
+async fn a_method_reaches_a_device_that_comes_in_time_and_fails_one_that_does_not() {
+    let (devices, condition) = fleet("job-methods", 2).await;
+    let (path, mut job) = (
+        "/jobs/v2/job-methods",
+        method_job(&condition, &json!({"to": 2})),
+    );
+    job["maxExecutionTimeInSeconds"] = 10.into();
+    call(Method::PUT, path, job).await;
+    wait_for(path, "/deviceJobStatistics/pendingCount", 2).await;
+    let mut client = listen(&devices[0]);
+    assert_eq!(answer(&mut client, 200), json!({"to": 2}));
+    wait_for(path, "/status", "completed").await;
+    let records = query(
+        "SELECT * FROM devices.jobs WHERE devices.jobs.jobId = 'job-methods' ORDER BY deviceId",
+    )
+    .await;
+    let response = json!({"status": 200, "payload": {"done": true}});
+    assert_eq!(records[0]["outcome"]["deviceMethodResponse"], response);
+    assert_eq!(records[1]["error"]["code"], "DeviceNotOnline");
+}
+
+#[tokio::test]
+async fn a_rollout_stops_after_a_first_wave_that_fails() {
+    let (devices, condition) = fleet("job-waves", 9).await;
+    let _silent = Vec::from_iter(devices.iter().map(|device| device.attach(node(1))));
+    let (path, mut job) = ("/jobs/v2/job-waves", twin_job(&condition, json!({"fw": 2})));
+    job["rollout"] = json!({"waves": ["3", "100%"], "abort": {"failedPercent": 5},
+        "succeedWhen": "properties.reported.fw = 2", "timeoutSeconds": 1});
+    call(Method::PUT, path, job).await;
+    let paused = wait_for(path, "/rolloutStatus/state", "paused").await;
+    assert_eq!(paused["deviceJobStatistics"]["failedCount"], 3);
+    let touched =
+        format!("SELECT COUNT() AS n FROM devices WHERE {condition} AND properties.desired.fw = 2");
+    assert_eq!(query(&touched).await, json!([{"n": 3}]));
+    call(Method::POST, &format!("{path}/resume"), Value::Null).await;
+    wait_for(path, "/deviceJobStatistics/failedCount", 9).await;
+    call(Method::POST, &format!("{path}/cancel"), Value::Null).await;
+}
+
+#[tokio::test]
+async fn a_link_serves_ranges_at_any_node_until_its_job_is_cancelled() {
+    let (devices, condition) = fleet("job-firmware", 2).await;
+    let (path, file) = ("/jobs/v2/job-firmware", "/admin/files/job-firmware/2.1");
+    let put = || {
+        owner(0)
+            .authorized(Method::PUT, file)
+            .body("0123456789")
+            .send()
+    };
+    assert_eq!(put().await.unwrap().status(), 201);
+    call(
+        Method::PUT,
+        path,
+        method_job(&condition, &json!("${file:job-firmware/2.1}")),
+    )
+    .await;
+    let mut client = listen(&devices[0]);
+    let link = answer(&mut client, 200);
+    let (_, token) = link["url"].as_str().unwrap().split_once("/files/").unwrap();
+    let fetch = |node| owner(node).request(Method::GET, &format!("/files/{token}"));
+    let etag = format!("\"{}\"", link["sha256"].as_str().unwrap());
+    for (node, tag, expected) in [(0, &*etag, "789"), (1, "\"other\"", "0123456789")] {
+        let answer = fetch(node)
+            .header("Range", "bytes=7-")
+            .header("If-Range", tag)
+            .send()
+            .await;
+        assert_eq!(answer.unwrap().text().await.unwrap(), expected);
+    }
+    assert_eq!(put().await.unwrap().status(), 409);
+
+    for (device, status) in devices.iter().zip([200, 404]) {
+        let renew = format!(
+            "/devices/{}/jobs/job-firmware/files/job-firmware/2.1",
+            device.id
+        );
+        let renew = owner(2)
+            .request(Method::GET, &renew)
+            .header("Authorization", device.credential.token());
+        assert_eq!(renew.send().await.unwrap().status(), status);
+    }
+    call(Method::POST, &format!("{path}/cancel"), Value::Null).await;
+    assert_eq!(fetch(2).send().await.unwrap().status(), 403);
+}
