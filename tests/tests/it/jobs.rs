@@ -3,6 +3,7 @@
 mod configurations;
 mod refused;
 mod scheduled;
+mod sdk;
 mod transfers;
 
 use reqwest::Method;
