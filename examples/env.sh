@@ -8,9 +8,10 @@ dev_json() {
 }
 
 DEVICE_CONNECTION_STRING=$("${ROOST_BINARY:-./roost}" device connection-string "${DEVICE:-thermostat-1}")
+OWNER_CONNECTION_STRING=$(dev_json "['connection_strings']['iothubowner']")
 SERVICE_CONNECTION_STRING=$(dev_json "['connection_strings']['service']")
 EVENTS_CONNECTION_STRING=$(dev_json "['event_hub']")
-export DEVICE_CONNECTION_STRING SERVICE_CONNECTION_STRING EVENTS_CONNECTION_STRING
+export DEVICE_CONNECTION_STRING OWNER_CONNECTION_STRING SERVICE_CONNECTION_STRING EVENTS_CONNECTION_STRING
 
 # These make the SDKs trust the hub's CA. The first two replace the system's CAs, so install packages before.
 export SSL_CERT_FILE="$roost_data/ca.pem" REQUESTS_CA_BUNDLE="$roost_data/ca.pem"

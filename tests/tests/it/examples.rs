@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use reqwest::Method;
-use roost_chaos::harness::{python, roost_binary, until};
+use roost_chaos::harness::{Patience, python, roost_binary, until};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -38,7 +38,7 @@ impl Example {
             command.arg(interpreter().await).arg("-uB");
         }
         command.arg(format!("examples/{script}"));
-        if script.contains("backend") {
+        if script.contains("backend") || script.contains("firmware") {
             command.arg(device.id.as_str());
         }
         let mut process = command
@@ -159,6 +159,64 @@ async fn the_uploading_devices_store_their_own_source() {
             std::fs::read_to_string(tree::root().join("examples").join(script)).unwrap()
         );
     }
+}
+
+/// Stores an image, and rolls it out to the fleet of `example-firmware` as the guide does.
+async fn roll_out(version: &str, image: &str) -> String {
+    let (job, name) = (
+        format!("example-firmware-{version}"),
+        format!("example-images/{version}"),
+    );
+    let path = file().ca.with_file_name(&job);
+    std::fs::write(&path, image).unwrap();
+    crate::cli::roost(&["files", "put", path.to_str().unwrap(), "--as", &name]).await;
+    let desired = json!({"fw": {"version": version, "image": format!("${{file:{name}}}")}});
+    let request = json!({
+        "type": "scheduleUpdateTwin",
+        "queryCondition": "properties.reported.model = 'example-firmware'",
+        "updateTwin": {"properties": {"desired": desired}},
+        "rollout": {
+            "waves": ["2", "50%", "100%"],
+            "abort": {"failedPercent": 5},
+            "succeedWhen": format!("properties.reported.fw.version = '{version}'"),
+            "failWhen": "properties.reported.fw.state = 'failed'",
+        },
+    });
+    let path = format!("/jobs/v2/{job}");
+    let _: Value = owner(0)
+        .call(Method::PUT, &path, Some(&request))
+        .await
+        .unwrap();
+    path
+}
+
+/// Waits for this state of a rollout, and returns how many devices have succeeded, failed and wait.
+async fn counts_when(path: &str, state: &str) -> [Value; 3] {
+    let job = until(state, Patience::seconds(120), async || {
+        let job: Value = owner(0).call(Method::GET, path, None).await.unwrap();
+        (job["rolloutStatus"]["state"] == state)
+            .then(|| job.clone())
+            .ok_or(job)
+    });
+    let job = job.await.unwrap();
+    ["succeededCount", "failedCount", "pendingCount"]
+        .map(|count| job["deviceJobStatistics"][count].clone())
+}
+
+#[tokio::test]
+async fn the_fleet_takes_a_good_firmware_and_a_bad_one_stops_after_its_first_wave() {
+    let device = TestDevice::create("example-firmware").await;
+    let mut fleet = Example::start("python/firmware.py", &device).await;
+    fleet.prints("10 devices are connected").await;
+
+    let good = roll_out("2.0", "a good image").await;
+    assert_eq!(counts_when(&good, "done").await, [10, 0, 0]);
+    fleet.prints("example-firmware-9 runs 2.0").await;
+
+    let bad = roll_out("2.1", "an image with a bug").await;
+    assert_eq!(counts_when(&bad, "paused").await, [0, 2, 8]);
+    fleet.prints("stays at 2.0: the self-test failed").await;
+    crate::cli::roost(&["job", "cancel", "example-firmware-2.1"]).await;
 }
 
 #[tokio::test]
