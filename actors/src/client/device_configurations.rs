@@ -299,6 +299,11 @@ impl HubClient {
         };
         configuration.validate().map_err(invalid)?;
         if is_new {
+            if !roost_model::job::named_files(&configuration.content).is_empty() {
+                return Err(invalid(
+                    "${file:…} works in jobs only: a configuration cannot hand out links",
+                ));
+            }
             configuration.patch(&self.limits()).map_err(invalid)?;
         }
         Ok(configuration)

@@ -131,3 +131,11 @@ pub(crate) struct Downloads {
     /// The time up to which their rate is used up.
     pub(crate) paced_until: Option<tokio::time::Instant>,
 }
+
+impl Context {
+    /// The host in links to files.
+    pub(crate) fn link_host(&self) -> Option<roost_model::HubName> {
+        let set = roost_model::HubName::parse(&self.job_settings().link_host);
+        set.ok().or_else(|| self.hub.name())
+    }
+}

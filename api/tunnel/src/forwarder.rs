@@ -115,12 +115,13 @@ impl Connection {
     /// [`TunnelError`].
     pub async fn carry(self, mut socket: TcpStream) -> Result<(), TunnelError> {
         let _ = socket.set_nodelay(true);
+        local::reset_on_close(&socket);
         let (input, output) = socket.split();
         let carried = self.carry_until(input, output, Until::BothClosed).await;
-        carried.inspect_err(|_| local::reset(socket))
+        carried.map(|()| local::close(socket))
     }
 
-    /// Carries standard input and output until the target has closed its side.
+    /// Carries standard input and output until the target has closed its side, and the input has ended or is idle.
     ///
     /// # Errors
     /// [`TunnelError`].

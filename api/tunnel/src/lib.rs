@@ -20,5 +20,6 @@ mod websocket;
 pub use agent::{Agent, Allowed, InvalidAllowed};
 pub use error::TunnelError;
 pub use forwarder::{Connection, DeviceStream, Forwarder};
+pub use local::reset_on_close;
 pub use mux::VERSION as MULTIPLEX_VERSION;
 pub use websocket::{HandshakeError, WebSocket, upgrade};

@@ -5,7 +5,13 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
-/// Resets a connection, so that its peer does not take an interrupted transfer for a complete one.
-pub(crate) fn reset(socket: TcpStream) {
-    let _ = SockRef::from(&socket).set_linger(Some(Duration::ZERO));
+/// Lets every end of a connection be a reset, the death of the process included, so that its peer does not take an
+/// interrupted transfer for a complete one.
+pub fn reset_on_close(socket: &TcpStream) {
+    let _ = SockRef::from(socket).set_linger(Some(Duration::ZERO));
+}
+
+/// Closes a connection whose transfer is complete.
+pub(crate) fn close(socket: TcpStream) {
+    let _ = SockRef::from(&socket).set_linger(None);
 }

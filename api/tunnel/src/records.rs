@@ -8,6 +8,7 @@
 //! would wait for credit for ever. Here every stream ends with a reset, and is complete if the empty record came first.
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,11 +21,14 @@ const HEADER_BYTES: usize = 4;
 /// How long the last answer of a local peer that takes no more bytes is still passed on.
 const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long standard input may be idle after the target has closed its side.
+const IDLE_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// When a connection is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Until {
     BothClosed,
-    /// For standard output, whose reader sees its end only when the process exits.
+    /// For standard output, whose reader sees its end only when the process exits. Input that flows is still sent.
     RemoteClosed,
 }
 
@@ -36,7 +40,8 @@ pub(crate) async fn carry(
     until: Until,
 ) -> Result<(), TunnelError> {
     let (mut reader, mut writer) = stream.split();
-    let mut sending = pin!(send(input, &mut writer));
+    let steps = AtomicU64::new(0);
+    let mut sending = pin!(send(input, &mut writer, &steps));
     let received = {
         let mut receiving = pin!(receive(&mut reader, output));
         tokio::select! {
@@ -48,12 +53,12 @@ pub(crate) async fn carry(
         }
     };
     match received {
-        Ok(()) if until == Until::RemoteClosed => Ok(()),
         Ok(()) => {
             let mut nothing = [0];
             tokio::select! {
                 sent = sending => sent,
                 _ = reader.read(&mut nothing) => Ok(()),
+                () = idle(&steps), if until == Until::RemoteClosed => Ok(()),
             }
         }
         Err(error @ TunnelError::Local(_)) => {
@@ -64,14 +69,28 @@ pub(crate) async fn carry(
     }
 }
 
-/// Sends until the end of the input. Never returns after a reset, which the receiving side reports.
+/// Returns when [`send`] has waited for one read all the time.
+async fn idle(steps: &AtomicU64) {
+    loop {
+        let before = steps.load(Relaxed);
+        tokio::time::sleep(IDLE_INPUT_TIMEOUT).await;
+        if before % 2 == 1 && steps.load(Relaxed) == before {
+            return;
+        }
+    }
+}
+
+/// Sends until the end of the input; `steps` is odd while it reads. Never returns after a reset, which the receiving side reports.
 async fn send(
     mut input: impl AsyncRead + Unpin,
     stream: &mut (impl futures::AsyncWrite + Unpin),
+    steps: &AtomicU64,
 ) -> Result<(), TunnelError> {
     let mut record = vec![0; MAX_FRAME_BYTES];
     loop {
+        steps.fetch_add(1, Relaxed);
         let read = input.read(&mut record[HEADER_BYTES..]).await;
+        steps.fetch_add(1, Relaxed);
         let count = read.map_err(TunnelError::Local)?;
         record[..HEADER_BYTES].copy_from_slice(&(count as u32).to_be_bytes());
         if stream

@@ -206,6 +206,8 @@ async fn counts_when(path: &str, state: &str) -> [Value; 3] {
 #[tokio::test]
 async fn the_fleet_takes_a_good_firmware_and_a_bad_one_stops_after_its_first_wave() {
     let device = TestDevice::create("example-firmware").await;
+    let host = format!("jobs.link_host={}", file().hostname);
+    crate::cli::roost(&["hub", "set", &host]).await;
     let mut fleet = Example::start("python/firmware.py", &device).await;
     fleet.prints("10 devices are connected").await;
 

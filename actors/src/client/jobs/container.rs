@@ -97,8 +97,7 @@ impl HubClient {
     }
 
     fn container(&self, url: &Secret) -> io::Result<Container> {
-        let hub = self.context.hub.name();
-        let hub = hub.ok_or_else(|| io::Error::other(self.context.absent()))?;
+        let (hub, _) = self.configuration().map_err(io::Error::other)?;
         Container::parse(url.expose(), &hub).map_err(io::Error::other)
     }
 }

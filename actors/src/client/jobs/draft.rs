@@ -89,8 +89,7 @@ impl HubClient {
         let (limits, hub) = (
             self.limits(),
             self.context
-                .hub
-                .name()
+                .link_host()
                 .ok_or_else(|| self.context.absent())?,
         );
         let token = LinkToken::new(
@@ -112,12 +111,7 @@ impl HubClient {
             (&limits).into(),
         );
         fits.map_err(|error| invalid(format!("no twin can hold updateTwin: {error}")))?;
-        match (tags, desired) {
-            (None, None) => Err(invalid(
-                "updateTwin changes nothing: it must have tags or desired properties",
-            )),
-            (tags, desired) => Ok([tags, desired]),
-        }
+        Ok([tags, desired])
     }
 
     /// Gives whether they are devices or modules, and sorts a list.

@@ -53,8 +53,7 @@ impl HubClient {
         Ok(token.link(
             &self
                 .context
-                .hub
-                .name()
+                .link_host()
                 .ok_or_else(|| self.context.absent())?,
             &file,
         ))

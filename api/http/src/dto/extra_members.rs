@@ -9,8 +9,8 @@ pub(crate) struct ExtraMembers {
     pub(crate) passed_over: &'static [&'static str],
     /// Fields that belong further in, with the path to where.
     pub(crate) further_in: &'static [(&'static str, &'static str)],
-    /// The field whose misspelling is refused even on IoT Hub's routes.
-    pub(crate) decisive: Option<DecisiveField>,
+    /// The fields whose misspelling is refused even on IoT Hub's routes.
+    pub(crate) decisive: &'static [DecisiveField],
 }
 
 /// An optional field whose default does the opposite of what its sender may have meant.
@@ -63,7 +63,7 @@ const CREDENTIALS: &[(&str, &str)] = &[
 const NOTHING: ExtraMembers = ExtraMembers {
     passed_over: &[],
     further_in: &[],
-    decisive: None,
+    decisive: &[],
 };
 
 /// The extra fields of the type with this name.
@@ -73,11 +73,45 @@ pub(crate) fn extra_members(type_name: &str) -> &'static ExtraMembers {
             passed_over: OF_AN_IDENTITY,
             further_in: CREDENTIALS,
             // Without it, a line that should delete a device creates one.
-            decisive: Some(DecisiveField {
+            decisive: &[DecisiveField {
                 name: "importMode",
                 last_word: "mode",
                 is_value: |text| ImportMode::parse(text).is_ok(),
-            }),
+            }],
+        },
+        // Without these, a job changes all its devices at once.
+        "JobRequest" => &ExtraMembers {
+            passed_over: &["rolloutStatus"],
+            further_in: &[],
+            decisive: &[
+                DecisiveField {
+                    name: "rollout",
+                    last_word: "waves",
+                    is_value: |_| true,
+                },
+                DecisiveField {
+                    name: "startTime",
+                    last_word: "start",
+                    is_value: |_| true,
+                },
+            ],
+        },
+        "ConfigurationRequest" => &ExtraMembers {
+            decisive: &[DecisiveField {
+                name: "priority",
+                last_word: "prio",
+                is_value: |_| true,
+            }],
+            ..NOTHING
+        },
+        // Without it, an export has every device's keys.
+        "TransferJobRequest" => &ExtraMembers {
+            decisive: &[DecisiveField {
+                name: "excludeKeysInExport",
+                last_word: "excludeKeys",
+                is_value: |_| true,
+            }],
+            ..NOTHING
         },
         "PolicyRequest" => &ExtraMembers {
             passed_over: &["etag"],

@@ -2,7 +2,7 @@
 
 use actix_web::body::SizedStream;
 use actix_web::http::{Method, StatusCode, header};
-use actix_web::{HttpRequest, HttpResponse, ResponseError as _};
+use actix_web::{HttpRequest, HttpResponse};
 use futures::{StreamExt as _, stream};
 use roost_model::job::LinkToken;
 
@@ -63,7 +63,9 @@ pub(crate) async fn download_link(
     Ok(match bytes {
         Ok(bytes) => response.body(SizedStream::new(range.end - range.start, bytes)),
         Err(error) => {
-            let mut refusal = ApiError::from(error).error_response();
+            let error = ApiError::from(error);
+            let mut refusal =
+                crate::respond::refusal(error.code().status(), &error, &error.body())?;
             refusal
                 .headers_mut()
                 .insert(header::RETRY_AFTER, RETRY_AFTER_SECONDS.into());

@@ -53,13 +53,12 @@ impl Members {
         given: &str,
         value: &RawValue,
     ) -> Option<&'static str> {
-        let field = self.beside.decisive.as_ref()?;
-        let has_its_value = || {
-            serde_json::from_str::<String>(value.get()).is_ok_and(|text| (field.is_value)(&text))
-        };
-        let is_meant = nearest(given, [field.name], Reach::Qualified).is_some()
-            || (is_same(given, field.last_word) && has_its_value());
-        is_meant.then_some(field.name)
+        let text = || serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned());
+        let meant = self.beside.decisive.iter().find(|field| {
+            nearest(given, [field.name], Reach::Qualified).is_some()
+                || (is_same(given, field.last_word) && (field.is_value)(&text()))
+        });
+        meant.map(|field| field.name)
     }
 
     /// Each once: some differ in letter case alone.

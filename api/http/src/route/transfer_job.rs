@@ -216,7 +216,7 @@ fn require(call: &Call, needed: Permissions, refusal: &str) -> Result<(), ApiErr
 fn container(call: &Call, field: &str, url: Option<String>) -> Result<Option<Secret>, ApiError> {
     let url = url.filter(|url| !url.is_empty() && url.len() <= MAX_NAME_BYTES);
     let url = url.ok_or_else(|| ApiError::missing(format!("{field} is missing or too long")))?;
-    let parsed = Container::parse(&url, &call.edge().hub());
+    let parsed = Container::parse(&url, &call.hub().configuration()?.0);
     let parsed = parsed.map_err(|error| ApiError::invalid(format!("invalid {field}: {error}")))?;
     if let Container::Own(_) = parsed {
         let refusal = "the hub's files need a policy with ServiceConnect as well";

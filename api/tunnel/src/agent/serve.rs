@@ -57,10 +57,9 @@ pub(super) async fn single(socket: WebSocket, allowed: &[Allowed], id: &str, nam
     match connect(target, id).await {
         Ok(mut local) => {
             let (input, output) = local.split();
-            if let Err(error) = Box::pin(plain::carry(socket, input, output, Duration::ZERO)).await
-            {
-                tracing::info!(stream = id, "{error}");
-                local::reset(local);
+            match Box::pin(plain::carry(socket, input, output, Duration::ZERO)).await {
+                Ok(()) => local::close(local),
+                Err(error) => tracing::info!(stream = id, "{error}"),
             }
         }
         Err((_, reason)) => tracing::warn!(stream = id, "{reason}"),
@@ -101,9 +100,9 @@ async fn connection(
     // A failed write shows as a reset below.
     let _ = mux::write_greeting(&mut stream, Status::Connected as u8, "").await;
     let (input, output) = local.split();
-    if let Err(error) = records::carry(stream, input, output, Until::BothClosed).await {
-        tracing::info!(stream = id, name, "{error}");
-        local::reset(local);
+    match records::carry(stream, input, output, Until::BothClosed).await {
+        Ok(()) => local::close(local),
+        Err(error) => tracing::info!(stream = id, name, "{error}"),
     }
 }
 
@@ -120,6 +119,7 @@ async fn connect(target: &Allowed, id: &str) -> Result<TcpStream, Refusal> {
                 "connection opened"
             );
             let _ = socket.set_nodelay(true);
+            local::reset_on_close(&socket);
             Ok(socket)
         }
         Ok(Err(error)) => Err((Status::Unreachable, cannot(&error))),

@@ -19,6 +19,8 @@ pub struct JobSettings {
     pub max_downloads: u32,
     /// Of all these together at one node; 0 is no limit.
     pub max_download_bytes_per_second: u64,
+    /// The host in links, which must be an alias of the hub; empty for its name.
+    pub link_host: String,
 }
 
 impl Default for JobSettings {
@@ -29,6 +31,7 @@ impl Default for JobSettings {
             job_history_seconds: 30 * 24 * 3600,
             max_downloads: 1000,
             max_download_bytes_per_second: 0,
+            link_host: String::new(),
         }
     }
 }
@@ -58,6 +61,8 @@ impl SettingsSection for JobSettings {
                 "max_download_bytes_per_second",
                 "must be 0 or at least 4096",
             )
+        } else if !self.link_host.is_empty() && crate::HubName::parse(&self.link_host).is_err() {
+            ("link_host", "must be a host name or an address")
         } else {
             return Ok(());
         };

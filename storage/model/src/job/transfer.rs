@@ -5,8 +5,8 @@
 use bincode::{Decode, Encode};
 
 use super::error::InvalidJob;
+use crate::configuration::HubConfiguration;
 use crate::file::CONTAINER;
-use crate::id::HubName;
 use crate::routing::{Endpoint, Secret};
 use crate::time::Timestamp;
 
@@ -75,7 +75,8 @@ pub enum Container {
 impl Container {
     /// # Errors
     /// It is neither `https://{hub}/files/{folder}` nor a container's URL with a signature. The message has no secret.
-    pub fn parse(url: &str, hub: &HubName) -> Result<Self, InvalidJob> {
+    pub fn parse(url: &str, configuration: &HubConfiguration) -> Result<Self, InvalidJob> {
+        let hub = &configuration.name;
         let invalid = || {
             InvalidJob(format!(
                 "expected the URL of a Blob container with its signature, or https://{hub}/{CONTAINER}/FOLDER"
@@ -84,9 +85,11 @@ impl Container {
         let mut url = url::Url::parse(url.trim()).map_err(|_| invalid())?;
         let path = url.path().trim_matches('/').to_owned();
         let (first, folder) = path.split_once('/').unwrap_or((&path, ""));
-        let is_own = url
-            .host_str()
-            .is_some_and(|host| host.eq_ignore_ascii_case(hub.as_str()));
+        let is_own = url.host_str().is_some_and(|host| {
+            configuration
+                .hosts()
+                .any(|own| host.eq_ignore_ascii_case(own.as_str()))
+        });
         if is_own && first == CONTAINER {
             let folder = percent_encoding::percent_decode_str(folder).decode_utf8_lossy();
             return Ok(Self::Own(

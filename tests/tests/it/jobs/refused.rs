@@ -35,6 +35,7 @@ async fn a_faulty_job_is_refused_with_its_cause() {
             json!({"queryCondition": "tags.a = "}),
             "invalid queryCondition",
         ),
+        (json!({"rolout": {"waves": ["1", "100%"]}}), "rollout"),
         (json!({"type": "reboot"}), "scheduleDeviceMethod"),
         (json!({"deviceIds": ["a"]}), "exactly one"),
         (
@@ -97,6 +98,7 @@ async fn a_faulty_configuration_or_export_is_refused_with_its_cause() {
         .await;
     }
     for (change, cause) in [
+        (json!({"excludeKeys": true}), "excludeKeysInExport"),
         (
             json!({"storageAuthenticationType": "identityBased"}),
             "keyBased",

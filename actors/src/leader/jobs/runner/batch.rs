@@ -227,7 +227,7 @@ impl Runner {
             now: self.leadership.now(),
             share: self.share.clone(),
             partition: self.leadership.partition(),
-            hub: context.hub.name().ok_or(Refused::Unknown)?,
+            hub: context.link_host().ok_or(Refused::Unknown)?,
             limits: context.limits(),
             reachable,
         })

@@ -151,6 +151,9 @@ pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> 
         job["endTime"].is_string(),
         "the job is paused: `roost job resume` lets it go on"
     );
+    if count(&job, "device") == 0 {
+        eprintln!("warning: the job has found no device");
+    }
     let is_success =
         job["status"] == "completed" && count(&job, "succeeded") == count(&job, "device");
     ensure!(

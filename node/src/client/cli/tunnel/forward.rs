@@ -38,7 +38,7 @@ pub(super) struct ForwardArgs {
     port: Vec<PortForward>,
 
     /// Forward standard input and output to a target, as for ssh's ProxyCommand
-    #[arg(long, value_name = "TARGET", conflicts_with = "port")]
+    #[arg(long, value_name = "TARGET", conflicts_with = "port", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     stdio: Option<String>,
 
     /// Ask this module [default: roost-agent, else the device itself]
@@ -103,6 +103,7 @@ async fn forward_port(listener: TcpListener, target: String, device: Arc<Device>
                 continue;
             }
         };
+        roost_tunnel::reset_on_close(&socket);
         let (device, target) = (Arc::clone(&device), target.clone());
         tokio::spawn(async move {
             let carried = match device.connect(&target).await {
