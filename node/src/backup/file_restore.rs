@@ -12,7 +12,7 @@ use roost_model::{ByteSize, PartitionId, UnitId};
 pub(crate) struct FileRestore {
     storage: FileStorage,
     import: Option<Import>,
-    /// The hubs' folders that were not there before.
+    /// The folders that were not there before.
     created: Vec<PathBuf>,
 }
 
@@ -63,9 +63,12 @@ impl FileRestore {
     fn prepare(&mut self, hub: UnitId, size: u64) -> anyhow::Result<PathBuf> {
         let folder = FileStorage::folder_of(&self.storage.dir, hub);
         let unusable = || format!("cannot write files to {}", folder.display());
-        if !folder.exists() {
-            std::fs::create_dir_all(&folder).with_context(unusable)?;
-            self.created.push(folder.clone());
+        for new in [&self.storage.dir, &folder]
+            .into_iter()
+            .filter(|one| !one.exists())
+        {
+            std::fs::create_dir_all(new).with_context(unusable)?;
+            self.created.push(new.clone());
         }
         let disk = rustix::fs::statvfs(&folder).with_context(unusable)?;
         let reserve = self.storage.options.min_free_bytes;
