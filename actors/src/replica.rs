@@ -3,10 +3,12 @@
 //! | module | does |
 //! |---|---|
 //! | `repair` | fetches what a replica lacks, and finds damage |
+//! | `check` | tells whether a replica has everything |
 //! | `collect` | frees what no row names |
 //! | `hand_off` | frees a partition that has left this node, once its replicas have everything |
 //! | `erase` | frees the folders of deleted hubs |
 
+mod check;
 mod collect;
 mod erase;
 mod hand_off;

@@ -11,8 +11,8 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::files::FileMetrics;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::files::{
-    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ReadFile, ReadFileUsage, ReadUpload,
-    UploadView,
+    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ReadAppliedIndex, ReadFile,
+    ReadFileUsage, ReadUpload, UploadView,
 };
 use crate::wire::request::Answer;
 
@@ -49,9 +49,11 @@ impl ServeAtLeader for ReadUpload {
         let Some(upload) = leadership.reader().upload(self.0).map_err(damaged)? else {
             return Ok(None);
         };
+        let file = leadership.reader().file(&upload.name).map_err(damaged)?;
         Ok(Some(UploadView {
             refusal: refusal(leadership, &upload)?,
-            file: leadership.reader().file(&upload.name).map_err(damaged)?,
+            // A device does not see the file of a back end.
+            file: file.filter(|file| file.device.is_some()),
             upload,
         }))
     }
@@ -86,6 +88,13 @@ impl ServeAtLeader for ListFiles {
         leadership
             .read(move |reader| reader.files(&self.prefix, self.after.as_ref(), self.most as usize))
             .await
+    }
+}
+
+impl ServeAtLeader for ReadAppliedIndex {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        Ok(leadership.reader().position().map_or(0, |at| at.index))
     }
 }
 

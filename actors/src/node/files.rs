@@ -6,7 +6,6 @@ mod peers;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_cluster::Hub;
@@ -23,11 +22,9 @@ pub(crate) use self::metrics::{FileMetrics, describe_metrics};
 use super::sink::{Confinement, Destination, ObjectStore};
 use super::{Context, ServeAtNode};
 use crate::wire::error::HubError;
-use crate::wire::files::{CheckFileReplica, FileUsage, HoldFiles, MissingFiles};
+use crate::wire::files::{FileUsage, HoldFiles, MissingFiles};
 use crate::wire::reply::ReplyPort;
 
-/// For a replica to catch up with its leader, and then for its repair to come to the newest file.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Backups of one hub that may hold its files at once.
 const MAX_HOLDS: usize = 64;
 /// File notifications that wait in one partition.
@@ -184,29 +181,6 @@ pub(crate) fn notification_limits(settings: &FileStoreSettings) -> NotificationL
 pub(crate) async fn serve_stream(context: Arc<Context>, from: NodeId, stream: Stream) {
     if let Ok(store) = context.files.store() {
         store.serve(from, peers::pipe(stream)).await;
-    }
-}
-
-/// Answers `None` if the replica cannot tell yet.
-impl ServeAtNode for CheckFileReplica {
-    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
-        let (Self(partition), node) = (self, Arc::clone(context));
-        let check = async move {
-            let mut replicas = node
-                .hub
-                .caught_up_replicas(&[partition], CHECK_TIMEOUT)
-                .await?;
-            let newest = replicas.pop()?.reader().file_marks().ok()?.last_etag;
-            let mut progress = node.files.progress.subscribe();
-            let reached = progress
-                .wait_for(|all| all.get(&partition).is_some_and(|one| one.checked >= newest));
-            let all = tokio::time::timeout(CHECK_TIMEOUT, reached)
-                .await
-                .ok()?
-                .ok()?;
-            Some(all.get(&partition)?.missing)
-        };
-        context.spawn(async move { reply.send(check.await) });
     }
 }
 

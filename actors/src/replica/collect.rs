@@ -9,8 +9,8 @@ use roost_partition::{PartitionError, Reader};
 use tokio::time::Instant;
 
 use super::Replica;
+use super::check::catch_up;
 
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A walk over all folders takes at most one part in so many of the time.
 const WALK_DUTY_CYCLE: u32 = 30;
 /// A walk is repeated after this time even if nothing was released: a slow write may have ended after the last one.
@@ -104,15 +104,11 @@ impl Collector {
     /// The folders are listed before the read barrier. An upload's start is committed before its first block is
     /// written, so the rows then know every listed upload that is still needed.
     async fn walk(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
-        let (hub, partition, begun) = (&replica.context.hub, replica.handle.id(), Instant::now());
+        let (partition, begun) = (replica.handle.id(), Instant::now());
         let uploads = replica.store.uploads(partition).await?;
         let mut took = begun.elapsed();
         if !uploads.is_empty() {
-            if hub
-                .caught_up_replicas(&[partition], BARRIER_TIMEOUT)
-                .await
-                .is_none()
-            {
+            if catch_up(&replica.context, &replica.handle).await.is_none() {
                 return Ok(());
             }
             let begun = Instant::now();

@@ -19,6 +19,8 @@ const CONCURRENT_FETCHES: usize = 4;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Retries take at most one part in so many of the time.
 const RETRY_DUTY_CYCLE: u32 = 10;
+/// After this time a replica looks for all its files again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
 /// A small file counts as this many bytes.
 const SCRUB_MIN_BYTES: u64 = 128 << 10;
@@ -34,6 +36,7 @@ pub(super) struct Repair {
     /// Each with whether a reachable node has it.
     missing: BTreeMap<FileContent, bool>,
     next_retry: Option<Instant>,
+    next_recheck: Option<Instant>,
 }
 
 impl Repair {
@@ -47,6 +50,12 @@ impl Repair {
             .reader()
             .file_marks()
             .map_err(io::Error::other)?;
+        if self.next_recheck.is_none_or(|due| due <= Instant::now())
+            || self.has_lost_folder(replica).await?
+        {
+            (self.checked, self.next_recheck) = (ETag(0), Some(Instant::now() + RECHECK_INTERVAL));
+            self.publish(replica);
+        }
         while self.checked < marks.last_etag {
             let after = self.checked;
             let page = replica
@@ -67,6 +76,23 @@ impl Repair {
         }
         self.publish(replica);
         Ok(())
+    }
+
+    /// Whether the partition's folder was removed under the running node.
+    async fn has_lost_folder(&self, replica: &Replica) -> io::Result<bool> {
+        let totals = replica
+            .handle
+            .reader()
+            .file_totals()
+            .map_err(io::Error::other)?;
+        if totals.local_bytes == 0 || !self.missing.is_empty() {
+            return Ok(false);
+        }
+        Ok(!replica
+            .store
+            .partitions()
+            .await?
+            .contains(&replica.handle.id()))
     }
 
     async fn retry(&mut self, replica: &Replica) -> io::Result<()> {

@@ -87,7 +87,9 @@ fn requests_and_answers_keep_their_bytes_servers_and_retry_rules() {
 
 #[test]
 fn every_request_has_a_sample() {
-    let sampled: BTreeSet<_> = samples().map(|sample| word(sample, 1, 1)).collect();
+    let sampled: BTreeSet<_> = samples()
+        .filter_map(|sample| word(sample, 1, 1).split('(').next())
+        .collect();
     assert_eq!(sampled, Call::NAMES.iter().copied().collect());
 }
 

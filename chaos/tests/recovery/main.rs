@@ -1,6 +1,7 @@
 //! Real nodes that lose their majority or everything, and the commands that bring their hub back.
 
 mod backup;
+mod files;
 mod hub;
 mod one_hub;
 mod rescue;

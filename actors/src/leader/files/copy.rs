@@ -110,7 +110,10 @@ async fn copy_and_mark(
 ) -> Result<(), Failure> {
     let mut object = None;
     if let Some(store) = store {
-        let key = copy(leadership, store, &file).await?;
+        let key = copy(leadership, store, &file).await;
+        let key = key.map_err(|failure| {
+            Failure::new(failure.kind, format!("{}: {}", file.name, failure.reason))
+        })?;
         metrics(leadership).copied();
         object = Some(ObjectRef {
             endpoint: settings.object_store.clone(),
@@ -139,8 +142,7 @@ async fn copy(
     let store = leadership.context.files.store().map_err(internal)?;
     let body = async || {
         let bytes = store.read(leadership.partition(), file.content, 0..file.content.size);
-        let unreadable = |error| internal(format!("{}: {error}", file.name));
-        bytes.await.map(|bytes| bytes.boxed()).map_err(unreadable)
+        bytes.await.map(|bytes| bytes.boxed()).map_err(internal)
     };
     let (plain, unique) = file.object_keys();
     if let Some(plain) = plain

@@ -82,7 +82,7 @@ impl From<FileRefusal> for FileFailure {
     fn from(refusal: FileRefusal) -> FileFailure {
         let blob_code = match refusal {
             FileRefusal::NotFound => BlobCode::BlobNotFound,
-            FileRefusal::AlreadyExists => BlobCode::BlobAlreadyExists,
+            FileRefusal::AlreadyExists | FileRefusal::OfBackEnd => BlobCode::BlobAlreadyExists,
             FileRefusal::ConditionNotMet => BlobCode::ConditionNotMet,
             FileRefusal::HeadersTooLarge => BlobCode::MetadataTooLarge,
             // Blob storage is never full. Clients repeat a 5xx for a minute, and report a 413 at once.

@@ -35,7 +35,7 @@ pub enum InvalidFileName {
     TooLong(usize),
     #[error("the file name must not contain control characters")]
     Control,
-    #[error("the file name must not begin with a slash")]
+    #[error("the file name must not begin or end with a slash")]
     Absolute,
     /// Clients resolve them before they send a URL, and so would a file system.
     #[error("the file name must not contain the segments . and ..")]
@@ -52,7 +52,8 @@ impl FileName {
             0 => Err(InvalidFileName::Empty),
             _ if length > MAX_FILE_NAME_CHARS => Err(InvalidFileName::TooLong(length)),
             _ if text.contains(char::is_control) => Err(InvalidFileName::Control),
-            _ if text.starts_with('/') => Err(InvalidFileName::Absolute),
+            // The router takes `a/` for `a`.
+            _ if text.starts_with('/') || text.ends_with('/') => Err(InvalidFileName::Absolute),
             _ if text.split(['/', '\\']).any(is_dots) => Err(InvalidFileName::DotSegment),
             _ => Ok(Self(text.to_owned())),
         }
@@ -133,6 +134,7 @@ mod tests {
             name(&"ä".repeat(MAX_FILE_NAME_CHARS - 5)),
             Err(InvalidFileName::TooLong(MAX_FILE_NAME_CHARS + 1))
         );
+        assert_eq!(FileName::parse("a/"), Err(InvalidFileName::Absolute));
         assert_eq!(FileName::parse("/a"), Err(InvalidFileName::Absolute));
     }
 

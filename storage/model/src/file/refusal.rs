@@ -43,6 +43,8 @@ pub enum FileRefusal {
     NoSpace,
     #[error("no file notification is locked under this token, or no longer")]
     LockLost,
+    #[error("a back end has stored a file of this name, and no device may replace it")]
+    OfBackEnd,
 }
 
 impl FileRefusal {
@@ -56,7 +58,7 @@ impl FileRefusal {
             Self::Expired => ErrorCode::ExpiredFileUploadCorrelationId,
             Self::NothingWritten | Self::HeadersTooLarge => ErrorCode::ArgumentInvalid,
             Self::NotFound => return None,
-            Self::AlreadyExists => ErrorCode::GenericConflict,
+            Self::AlreadyExists | Self::OfBackEnd => ErrorCode::GenericConflict,
             Self::ConditionNotMet => ErrorCode::PreconditionFailed,
             Self::TooLarge(_) => ErrorCode::MessageTooLarge,
             Self::QuotaExceeded(_) | Self::NoSpace => ErrorCode::IotHubQuotaExceeded,

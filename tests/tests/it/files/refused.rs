@@ -201,3 +201,19 @@ async fn a_device_is_told_what_is_wrong_with_its_start_or_its_report() {
     expect(first.report(&device, false), 204).await;
     expect(start("a"), 200).await;
 }
+
+#[tokio::test]
+async fn a_device_neither_reads_nor_replaces_the_file_of_a_back_end() {
+    let device = TestDevice::create("files-namesake").await;
+    let hub = crate::fixture::owner(0);
+    expect(
+        hub.authorized(Method::PUT, "/admin/files/files-namesake/v1")
+            .body("firmware"),
+        201,
+    )
+    .await;
+    let upload = Upload::start(hub.clone(), &device, "v1").await;
+    blob_error(upload.request(Method::GET, ""), 404, "BlobNotFound").await;
+    blob_error(upload.put("forged"), 409, "BlobAlreadyExists").await;
+    assert_stored(&hub, "files-namesake/v1", b"firmware").await;
+}

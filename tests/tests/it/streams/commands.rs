@@ -134,6 +134,31 @@ async fn an_aborted_download_ends_at_the_device_too() {
 }
 
 #[tokio::test]
+async fn input_outlives_the_targets_half_close_and_an_agents_death_is_a_reset() {
+    let device = TestDevice::create("tunnel-cut").await;
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let options = format!("--allow sink={}", server.local_addr().unwrap());
+    let agent = Running::agent(&mut agent_of(&device, &options)).await;
+    let mut command = roost("tunnel tunnel-cut --stdio sink");
+    let mut piped = command.stdin(Stdio::piped()).spawn().unwrap();
+    let mut input = piped.stdin.take().unwrap();
+    tokio::spawn(async move { input.write_all(&vec![7; 5_000_000]).await });
+    let (mut served, _) = server.accept().await.unwrap();
+    served.shutdown().await.unwrap();
+    assert_eq!(
+        served.read_to_end(&mut Vec::new()).await.unwrap(),
+        5_000_000
+    );
+
+    let mut piped = command.spawn().unwrap();
+    piped.stdin.as_mut().unwrap().write_u8(1).await.unwrap();
+    let (mut served, _) = server.accept().await.unwrap();
+    served.read_u8().await.unwrap();
+    drop(agent);
+    assert_reset(&mut served).await;
+}
+
+#[tokio::test]
 async fn what_cannot_be_reached_is_refused_with_its_cause() {
     let device = TestDevice::create("tunnel-refused").await;
     let stdio = |target: &str| {

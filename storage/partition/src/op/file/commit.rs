@@ -42,6 +42,9 @@ impl CommitFile {
         if context.at >= upload.expires_at {
             return Err(FileRefusal::Expired.into());
         }
+        if upload.uploader.is_some() && before.as_ref().is_some_and(|file| file.device.is_none()) {
+            return Err(FileRefusal::OfBackEnd.into());
+        }
         self.check(before.as_ref(), rows.counters.totals.local_bytes)?;
 
         (upload.content, upload.is_finished) = (Some(self.content), upload.uploader.is_none());

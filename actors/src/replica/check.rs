@@ -1,0 +1,49 @@
+//! Tells whether a replica is level with its leader, in its rows and in the bytes of its files.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_cluster::PartitionHandle;
+use tokio::time::{sleep, timeout};
+
+use crate::ask;
+use crate::node::{Context, ServeAtNode};
+use crate::wire::files::{CheckFileReplica, ReadAppliedIndex};
+use crate::wire::reply::ReplyPort;
+
+/// For a replica to catch up with its leader, and then for its repair to come to the newest file.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Waits until the rows show all that was acknowledged before the call. Unlike a read at a follower, this works for a
+/// learner, and for any number of replicas.
+pub(super) async fn catch_up(context: &Arc<Context>, replica: &PartitionHandle) -> Option<()> {
+    let level = async {
+        let index = ask::leader(context, replica.id(), ReadAppliedIndex, CHECK_TIMEOUT)
+            .await
+            .ok()?;
+        while replica.reader().position().map_or(0, |at| at.index) < index {
+            sleep(POLL_INTERVAL).await;
+        }
+        Some(())
+    };
+    timeout(CHECK_TIMEOUT, level).await.ok()?
+}
+
+/// Answers `None` if the replica cannot tell yet.
+impl ServeAtNode for CheckFileReplica {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let (Self(partition), node) = (self, Arc::clone(context));
+        let check = async move {
+            let replica = node.hub.partition(partition)?;
+            catch_up(&node, &replica).await?;
+            let newest = replica.reader().file_marks().ok()?.last_etag;
+            let mut progress = node.files.progress.subscribe();
+            let reached = progress
+                .wait_for(|all| all.get(&partition).is_some_and(|one| one.checked >= newest));
+            let all = timeout(CHECK_TIMEOUT, reached).await.ok()?.ok()?;
+            Some(all.get(&partition)?.missing)
+        };
+        context.spawn(async move { reply.send(check.await) });
+    }
+}
