@@ -148,10 +148,10 @@ impl Import<'_> {
         };
         let lines =
             offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
-        let (send, mut failures) = mpsc::unbounded_channel();
+        let (send, mut failures) = mpsc::channel(BATCH_LINES as usize);
         let mut importer = self
             .hub
-            .importer(Arc::new(move |failure| drop(send.send(failure))))?;
+            .importer(Arc::new(move |failure| drop(send.try_send(failure))))?;
         let mut refused = Vec::new();
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
             match operation {
