@@ -56,6 +56,7 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
         for (peer, answer) in peers.iter().zip(answers) {
             match answer {
                 Ok(history) if group.guard.is_outrun_by(&history) => is_outrun = true,
+                Ok(history) if group.guard.has_outrun(&history) => {}
                 Ok(_) => drop(agreeing.insert(peer.get())),
                 Err(_) => {}
             }

@@ -27,6 +27,7 @@ pub(super) async fn run(mut client: Client) {
         biased;
         () = stopped => {}
         result = Box::pin(schedule(&mut client)) => {
+            let result = result.map_err(|error| error.to_string());
             client.shared.history.note(format_args!("no further jobs: {result:?}"));
         }
     }

@@ -118,6 +118,11 @@ impl HistoryGuard {
         history.has_outrun(&self.log)
     }
 
+    /// Whether this log has purged all entries with which a peer's could be compared.
+    pub(crate) fn has_outrun(&self, history: &History) -> bool {
+        history.is_outrun_by(&self.log)
+    }
+
     /// Lets the leader of `term` replicate to a peer.
     pub(crate) async fn admit_follower(
         self: &Arc<Self>,

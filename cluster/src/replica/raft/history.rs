@@ -77,9 +77,21 @@ impl History {
 
     /// Whether this history is longer than the log, and has purged every entry with which the log could be compared.
     pub(crate) fn has_outrun(&self, log: &LogStore) -> bool {
-        let last = log.last_index().unwrap_or(0);
+        let last = end_of(log);
         self.purged.is_some_and(|purged| purged >= last)
             && self.marks.iter().any(|mark| mark.at.index > last)
+    }
+
+    /// The reverse: the log is longer, and has purged every entry that this history samples.
+    pub(crate) fn is_outrun_by(&self, log: &LogStore) -> bool {
+        let last = self
+            .marks
+            .iter()
+            .map(|mark| mark.at.index)
+            .max()
+            .unwrap_or(0);
+        let purged = log.purged().ok().flatten();
+        purged.is_some_and(|purged| purged.index >= last) && end_of(log) > last
     }
 
     /// The index of an entry at which this history and the log cannot both be right. There is never one unless a voter
@@ -150,6 +162,12 @@ fn can_be_in_one_log(one: Position, other: Position) -> bool {
         std::cmp::Ordering::Equal => one.term == other.term,
         std::cmp::Ordering::Greater => one.term >= other.term,
     }
+}
+
+/// The index of the last entry, purged or not.
+fn end_of(log: &LogStore) -> u64 {
+    let purged = log.purged().ok().flatten().map(|id| id.index);
+    log.last_index().or(purged).unwrap_or(0)
 }
 
 /// The end of the entries that are known to be committed. While a snapshot is installed the commit mark is ahead of
@@ -284,6 +302,12 @@ mod tests {
         assert!(history.has_outrun(&logs.of("1 1x |").await));
         assert!(history.has_outrun(&logs.of("1 1x 1y |").await));
         assert!(!history.has_outrun(&logs.of("1 1a 1b 1c |").await));
+        assert!(
+            History::of(&logs.of("1 1x |").await)
+                .unwrap()
+                .is_outrun_by(&peer)
+        );
+        assert!(!history.is_outrun_by(&peer));
     }
 
     #[tokio::test]
