@@ -91,9 +91,14 @@ fn node(world: &mut World, id: NodeId) -> anyhow::Result<&mut SimNode> {
     world.nodes.get_mut(&id).context("the node has left")
 }
 
-/// Whether a node leads a partition of the first hub, or would show its events to readers.
+/// Whether a node leads a partition of the first hub, or would show its events to readers. One that has given up
+/// has closed its listeners, although the world ends its process only at the next look.
 fn is_serving(world: &World, id: NodeId) -> bool {
-    let Some(services) = world.nodes.get(&id).and_then(SimNode::services) else {
+    let running = world
+        .nodes
+        .get(&id)
+        .filter(|node| node.has_given_up().is_none());
+    let Some(services) = running.and_then(SimNode::services) else {
         return false;
     };
     let hub = services.system.unit();
