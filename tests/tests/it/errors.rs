@@ -38,7 +38,9 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::DeviceDefinedMultipleTimes => Told("it/registry/bulk.rs"),
         ErrorCode::DeserializationError => Told("it/http/refused.rs"),
         ErrorCode::BulkRegistryOperationFailure => Told("it/registry/bulk.rs"),
-        ErrorCode::DefaultStorageEndpointNotConfigured => Never("every hub stores files itself"),
+        ErrorCode::DefaultStorageEndpointNotConfigured => {
+            Inside("actors that were started without a folder of files")
+        }
         ErrorCode::InvalidFileUploadCorrelationId
         | ErrorCode::DeviceMaximumActiveFileUploadLimitExceeded => Told("it/files/refused.rs"),
         ErrorCode::ExpiredFileUploadCorrelationId => Told("it/files/limits.rs"),
