@@ -87,7 +87,11 @@ impl Route {
         let template = self.template;
         template.starts_with("/messages/events")
             || template.starts_with("/admin/")
-            || template.ends_with("/connection")
+            || ["/connection", "/pause", "/resume"]
+                .iter()
+                .any(|end| template.ends_with(end))
+            || template.starts_with("/twins/") && template.ends_with("/configurations")
+            || template.contains("/jobs/{jobId}/")
             || OWN.contains(&(self.method.as_str(), template))
     }
 

@@ -49,7 +49,8 @@ pub(crate) async fn list(call: Call) -> Answer {
 #[utoipa::path(get, path = "/configurations/{id}", tag = "service", operation_id = "getConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case")),
     responses(
-        (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 401, body = ErrorBody),
+        (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
     let view = call.hub().device_configuration(call.params.get("id"))?;

@@ -82,7 +82,8 @@ pub(crate) async fn create(mut call: Call) -> Answer {
 /// Lists the import and export jobs, the oldest first.
 #[utoipa::path(get, path = "/jobs", tag = "registry", operation_id = "listTransferJobs",
     responses(
-        (status = 200, body = Vec<TransferJobDocument>), (status = 401, body = ErrorBody),
+        (status = 200, body = Vec<TransferJobDocument>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn list(call: Call) -> Answer {
     let jobs = call.hub().transfers().await?.into_iter();
@@ -93,7 +94,8 @@ pub(crate) async fn list(call: Call) -> Answer {
 #[utoipa::path(get, path = "/jobs/{id}", tag = "registry", operation_id = "getTransferJob",
     params(("id" = String, Path, description = "The id that the hub has chosen")),
     responses(
-        (status = 200, body = TransferJobDocument), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&TransferJobDocument::from(find(&call).await?))
@@ -103,7 +105,8 @@ pub(crate) async fn get(call: Call) -> Answer {
 #[utoipa::path(delete, path = "/jobs/{id}", tag = "registry", operation_id = "cancelTransferJob",
     params(("id" = String, Path, description = "The id that the hub has chosen")),
     responses(
-        (status = 200, body = TransferJobDocument), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn cancel(call: Call) -> Answer {
     let mut job = find(&call).await?;

@@ -16,8 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost job create interval --where \"tags.site = 'north'\" --desired '{\"interval\": 60}' --wait
   roost job create reboot --devices pumps.txt --method reboot --start 2027-03-01T02:00:00Z --for 2h
-  roost job create fw-2.1 --where '*' --desired '{\"fw\": \"${file:firmware/2.1}\"}' \\
-      --waves 10,10%,100% --abort-at 5% --succeed-when \"properties.reported.fw = '2.1'\"
+  roost job create fw-2.1 --where '*' --desired '{\"fw\": \"${file:firmware/2.1}\"}' --waves 10,10%,100% --abort-at 5%
   roost job watch fw-2.1
   roost job devices fw-2.1 --status failed
   roost job retry fw-2.1 fw-2.1-again";

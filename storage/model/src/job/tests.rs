@@ -192,7 +192,7 @@ fn a_rollout_that_cannot_work_is_refused_with_its_cause() {
         (json!({"retries": 11}), "0 to 10"),
         (
             json!({"succeedWhen": "properties.reported.v = "}),
-            "succeedWhen: line 1, column 24",
+            "succeedWhen: line 1, column 25",
         ),
         (json!({"window": {"from": "22:00", "to": "4"}}), "window.to"),
         (

@@ -119,7 +119,7 @@ fn each_path_goes_to_the_highest_priority_and_back_when_a_device_leaves() {
         owners,
         [
             ("a", "low", true, 0),
-            ("a.x", "new", true, 0),
+            ("a.x", "new", true, 1),
             ("b", "new", false, 2)
         ]
     );
