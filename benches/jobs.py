@@ -6,15 +6,13 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent / "side_by_side"))
-from processes import resident_bytes
-from systems import Roost
+from side_by_side.processes import resident_bytes
+from side_by_side.systems import Roost
 
 CONDITION = "tags.fleet = 'bench'"
 TELEMETRY = ["--connections", "50", "--window", "100", "--rate", "1000", "--seconds", "5"]

@@ -8,7 +8,6 @@ import os
 import shutil
 import ssl
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -16,9 +15,8 @@ from http.client import HTTPSConnection
 from pathlib import Path
 from statistics import median
 
-sys.path.insert(0, str(Path(__file__).resolve().parent / "side_by_side"))
-from processes import resident_bytes
-from systems import Roost
+from side_by_side.processes import resident_bytes
+from side_by_side.systems import Roost
 
 DEVICE = "bench-uploads"
 BLOCK = os.urandom(4 << 20)

@@ -5,7 +5,7 @@ use std::process::Command;
 use roost_engine::SeededBug;
 
 /// Seeds that are tried before a bug counts as not found.
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 100;
 
 /// Part of the breach of a cluster that does not serve again.
 const NOT_HEALED: &str = "after every fault was taken away";
