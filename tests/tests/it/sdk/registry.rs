@@ -13,7 +13,8 @@ async fn the_service_sdk_manages_identities_with_etags_and_errors_as_documented(
         "--connection-string".to_owned(),
         service_string(places.service),
         "--prefix".into(),
-        "sdk-reg".into(),
+        // Among the first thousand devices, which are all that a list has.
+        "a-sdk-reg".into(),
         "--device".into(),
         format!("{device_string};GatewayHostName={gateway}"),
         "--ca".into(),

@@ -20,7 +20,8 @@ fn folder() -> PathBuf {
 fn issue_again() {
     let mut command = Command::new(roost_chaos::harness::roost_binary().unwrap());
     command
-        .args(["pki", "issue", "server", "--dns", "localhost", "--pki"])
+        .args(["pki", "issue", "server", "--dns", "localhost"])
+        .args(["--dns", "roost.local", "--pki"])
         .arg(folder());
     for node in &file().nodes {
         command.args(["--ip", &node.address.to_string()]);
