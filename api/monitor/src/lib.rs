@@ -1,0 +1,1 @@
+//! What operators watch: operations, live telemetry and consumer lag.

@@ -1,0 +1,1 @@
+//! IoT Edge gateways, deployments, and Plug and Play.

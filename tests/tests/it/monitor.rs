@@ -1,0 +1,1 @@
+//! The feed of operations, live telemetry and consumer lag.

@@ -1,0 +1,1 @@
+//! Admission, throttling and quotas.
