@@ -7,7 +7,7 @@
 //! All lines have the target `audit`. Daily traffic (telemetry, messages, twins, methods, checkpoints) writes none.
 //! Neither do reads, except those of a policy's keys, and backups and exports, which contain every device's.
 
-use actix_web::http::{Method, header};
+use actix_web::http::header;
 use actix_web::{HttpMessage, HttpRequest};
 use roost_edge::Principal;
 
@@ -15,6 +15,7 @@ use crate::error::{ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
 use crate::params::Params;
 use crate::respond::Answer;
+use crate::route::Route;
 
 /// Characters of a name in a line.
 const LONGEST: usize = 256;
@@ -54,93 +55,21 @@ struct Refused {
     reason: Option<String>,
 }
 
-/// The name of the action, if the route is audited.
-fn audited_action(method: &Method, template: &str, is_update: bool) -> Option<&'static str> {
-    Some(match (method.as_str(), template) {
-        ("POST", "/devices") => "bulk registry call",
-        ("POST", "/admin/import") => "import",
-        ("GET", "/admin/export") => "export",
-        ("PUT", "/devices/{id}") if is_update => "update device",
-        ("PUT", "/devices/{id}") => "create device",
-        ("DELETE", "/devices/{id}") => "delete device",
-        ("PUT", "/devices/{id}/modules/{mid}") if is_update => "update module",
-        ("PUT", "/devices/{id}/modules/{mid}") => "create module",
-        ("DELETE", "/devices/{id}/modules/{mid}") => "delete module",
-        ("POST", "/devices/keys/regenerate") => "regenerate device keys",
-        ("POST", "/twins/{id}/streams/{name}" | "/twins/{id}/modules/{mid}/streams/{name}") => {
-            "request device stream"
-        }
-        ("DELETE", "/admin/streams/{stream}") => "close device stream",
-        ("PUT", "/messages/events/consumerGroups/{cg}") => "create consumer group",
-        ("DELETE", "/messages/events/consumerGroups/{cg}") => "delete consumer group",
-        ("GET", "/admin/backup/hub" | "/admin/backup/record") => "back up settings",
-        ("GET", "/admin/backup/partitions/{p}/rows") => "back up partition",
-        ("GET", "/admin/backup/partitions/{p}/events") => "back up events",
-        ("POST", "/admin/cluster/nodes") => "join node",
-        ("DELETE", "/admin/cluster/nodes/{id}") => "remove node",
-        ("POST", "/admin/cluster/upgrade") => "finish upgrade",
-        ("POST", "/admin/cluster/key") => "replace cluster key",
-        ("POST", "/admin/hubs") => "create hub",
-        ("DELETE", "/admin/hubs/{name}") => "delete hub",
-        ("POST", "/admin/restore") => "restore hub",
-        ("POST", "/admin/hubs/{name}/rescue") => "rescue hub",
-        ("PATCH", "/admin/hubs/{name}/ceilings") => "change ceilings",
-        ("DELETE", "/admin/hubs/{name}/aliases/{alias}") => "remove alias",
-        ("POST", "/admin/hubs/{name}/move") => "move hub",
-        ("DELETE", "/admin/hubs/{name}/move") => "abort move",
-        ("PUT", "/admin/hubs/{name}/addresses/{ip}") => "add address",
-        ("DELETE", "/admin/hubs/{name}/addresses/{ip}") => "remove address",
-        ("POST", "/admin/hubs/{name}/addresses/{ip}/move") => "move address",
-        ("POST", "/admin/addresses/spread") => "spread addresses",
-        ("PUT", "/admin/hub/certificate") => "put hub certificate",
-        ("DELETE", "/admin/hub/certificate") => "delete hub certificate",
-        ("PUT", "/admin/files/{path}") => "put file",
-        ("DELETE", "/admin/files/{path}" | "/files/{path}") => "delete file",
-        ("PUT", "/jobs/v2/{id}") => "create job",
-        ("POST", "/jobs/v2/{id}/cancel") | ("DELETE", "/jobs/{id}") => "cancel job",
-        ("POST", "/jobs/v2/{id}/pause") => "pause job",
-        ("POST", "/jobs/v2/{id}/resume") => "resume job",
-        ("POST", "/jobs/create") => "create import or export job",
-        ("PUT", "/configurations/{id}") => "put configuration",
-        ("DELETE", "/configurations/{id}") => "delete configuration",
-        ("POST", "/admin/backup/hold") => "hold files for a backup",
-        ("GET", "/admin/backup/partitions/{p}/files") => "back up files",
-        ("PUT", "/admin/routing") => "change routing",
-        ("POST", "/admin/routing/endpoints/{name}/skip") => "skip routed event",
-        ("POST", "/admin/routing/endpoints/{name}/deadLetters/resend") => {
-            "resend dead letters of endpoint"
-        }
-        ("PATCH", "/admin/hub") => "change settings",
-        ("GET", "/admin/policies/{name}") => "read policy keys",
-        ("PUT", "/admin/policies/{name}") => "put policy",
-        ("DELETE", "/admin/policies/{name}") => "delete policy",
-        ("POST", "/admin/policies/{name}/keys/{key}/regenerate") => "regenerate policy key",
-        ("PUT", "/admin/certificates/{name}") => "put certificate authority",
-        ("DELETE", "/admin/certificates/{name}") => "delete certificate authority",
-        ("POST", "/admin/certificates/{name}/verification-code") => {
-            "ask certificate authority for a proof"
-        }
-        ("POST", "/admin/certificates/{name}/verify") => "verify certificate authority",
-        ("PUT", "/admin/certificates/{name}/crl") => "put revocation list",
-        _ => return None,
-    })
-}
-
 // === impl Record ===
 
 impl Record {
     /// Notes what a request is about to change; nothing for one that changes nothing of the hub.
-    pub(crate) fn begin(
-        request: &HttpRequest,
-        method: &Method,
-        template: &str,
-        params: &Params,
-    ) -> Option<Pending> {
+    pub(crate) fn begin(request: &HttpRequest, route: &Route, params: &Params) -> Option<Pending> {
         let is_update = request.headers().contains_key(header::IF_MATCH);
-        let action = audited_action(method, template, is_update)?;
+        let action = route.audited_action(is_update)?;
+        Some(Record::begin_action(request, action, &params.joined()))
+    }
+
+    /// The same for a request that has no row in the tables of routes.
+    pub(crate) fn begin_action(request: &HttpRequest, action: &'static str, name: &str) -> Pending {
         let record = Record {
             action,
-            name: shortened(&params.joined()),
+            name: shortened(name),
             details: None,
             hub: None,
             by: None,
@@ -148,7 +77,7 @@ impl Record {
             counts: None,
         };
         request.extensions_mut().insert(record);
-        Some(Pending(request.clone()))
+        Pending(request.clone())
     }
 
     /// Notes whose credential was accepted: a policy's, or that of the device in the path.

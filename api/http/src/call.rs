@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_web::HttpRequest;
 use actix_web::http::header::{HeaderMap, USER_AGENT};
 use actix_web::web::{self, Bytes};
+use actix_web::{HttpMessage, HttpRequest};
 use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::{Credential, Edge, Principal, Refusal};
@@ -165,6 +165,12 @@ impl Call {
                 _ => refusal.into(),
             })?;
         Ok(())
+    }
+
+    /// Makes the hub of `edge` the subject of the request and of its log lines.
+    pub(crate) fn set_edge(&mut self, edge: Edge) {
+        self.request.extensions_mut().insert(edge.clone());
+        self.edge = edge;
     }
 
     /// Runs work on the cluster's runtime, to its end even if the client goes away.

@@ -21,16 +21,12 @@ use crate::{certificate, files, headers, respond};
 /// Every request comes here: find its route, check the caller, run the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
     let found = router::find(&method(&request), request.uri().path())?;
-    RouteLabel::set(&request, found.route.template);
-    let change = Record::begin(
-        &request,
-        &found.route.method,
-        found.route.template,
-        &found.params,
-    );
-    let is_blob = found.route.access == Access::File;
+    let route = found.route;
+    RouteLabel::set(&request, route.template);
+    let change = Record::begin(&request, route, &found.params);
     let answer = match serve(request, payload, found).await {
-        Err(error) if is_blob => Err(error.for_blob_client(None)),
+        Err(error) if route.access == Access::File => Err(error.for_blob_client(None)),
+        Err(error) if route.has_provisioning_errors() => Err(error.for_provisioning_client()),
         answer => answer,
     };
     if let Some(change) = change {
@@ -47,7 +43,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
     let is_link =
         found.route.access == Access::File && files::link_token(&request, &found.params).is_some();
     let has_own_token = is_link || has_upload_token(&request, found.route.access);
-    let is_device = has_own_token || matches!(found.route.access, Access::Device | Access::Tunnel);
+    let is_device = has_own_token || found.route.access.is_for_devices();
     if is_device && connection::is_spare() {
         shared.state.edge.files().count_rejection("https");
         return respond::node_is_full();
@@ -82,7 +78,10 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
 
 /// The edge of the hub that the request means. It is kept with the request, for the log.
 fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge, ApiError> {
-    if matches!(access, Access::Operator | Access::Tunnel) {
+    if matches!(
+        access,
+        Access::Operator | Access::Tunnel | Access::Registration
+    ) {
         return Ok(node.clone());
     }
     let host = headers::host(request);

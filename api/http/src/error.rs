@@ -10,19 +10,22 @@ mod body;
 mod code;
 mod file;
 mod from_lower;
+mod provisioning;
 mod tracking;
 
 use std::fmt;
+use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{self, HeaderName, HeaderValue};
-use actix_web::{HttpResponse, ResponseError};
+use actix_web::{HttpResponse, HttpResponseBuilder, ResponseError};
 use roost_model::ErrorCode;
 
 pub(crate) use self::blob::{BLOB_VERSION, BlobCode};
 pub(crate) use self::body::ErrorBody;
 pub(crate) use self::code::Code;
 pub(crate) use self::file::FileFailure;
+pub(crate) use self::provisioning::ProvisioningErrorBody;
 pub(crate) use self::tracking::Tracking;
 
 pub(crate) const ERROR_CODE_HEADER: HeaderName = HeaderName::from_static("iothub-errorcode");
@@ -39,9 +42,12 @@ pub(crate) struct ApiError {
     /// For the client.
     text: String,
     /// For the log, when it says more than the client may know.
-    reason: Option<String>,
+    reason: Option<Box<str>>,
     tracking: Tracking,
-    allowed_methods: Option<String>,
+    allowed_methods: Option<Box<str>>,
+    /// In seconds.
+    retry_after: Option<u32>,
+    is_for_provisioning: bool,
 }
 
 impl ApiError {
@@ -57,13 +63,35 @@ impl ApiError {
             reason: None,
             tracking: Tracking::new(),
             allowed_methods: None,
+            retry_after: None,
+            is_for_provisioning: false,
         }
     }
 
     /// Keeps `reason` for the log.
     pub(crate) fn because(mut self, reason: impl fmt::Display) -> Self {
-        self.reason = Some(reason.to_string());
+        self.reason = Some(reason.to_string().into());
         self
+    }
+
+    /// Tells the client when to try again. Without this, 429 and 503 say one second.
+    pub(crate) fn retry_after(mut self, wait: Duration) -> Self {
+        let seconds = wait.as_millis().div_ceil(1_000).max(1);
+        self.retry_after = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
+        self
+    }
+
+    /// A response with the status, and `Retry-After` where waiting helps.
+    fn response(&self) -> HttpResponseBuilder {
+        let status = self.code.status();
+        let mut response = HttpResponse::build(status);
+        if matches!(
+            status,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+        ) {
+            response.insert_header((header::RETRY_AFTER, self.retry_after.unwrap_or(1)));
+        }
+        response
     }
 
     /// A value that is not allowed.
@@ -113,7 +141,7 @@ impl ApiError {
     pub(crate) fn method_not_allowed(allowed: String) -> Self {
         let text = format!("this path answers {allowed}");
         let mut error = ApiError::new(Code::METHOD_NOT_ALLOWED, text);
-        error.allowed_methods = Some(allowed);
+        error.allowed_methods = Some(allowed.into());
         error
     }
 
@@ -166,15 +194,18 @@ impl ResponseError for ApiError {
         if self.code.is_blob {
             return self.blob_response();
         }
-        let mut response = HttpResponse::build(self.status_code());
+        let mut response = self.response();
         response
             .insert_header((header::CONTENT_TYPE, HeaderValue::from_static(JSON)))
             .insert_header((ERROR_CODE_HEADER, HeaderValue::from_static(self.code.name)))
             .insert_header((REQUEST_ID_HEADER, self.tracking.id()));
         if let Some(allowed) = &self.allowed_methods {
-            response.insert_header((header::ALLOW, allowed.as_str()));
+            response.insert_header((header::ALLOW, &**allowed));
         }
-        response.body(self.body().to_json())
+        match self.is_for_provisioning {
+            true => response.json(ProvisioningErrorBody::of(self)),
+            false => response.body(self.body().to_json()),
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use utoipa::openapi::RefOr;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
 use utoipa::{Modify, OpenApi};
 
-use crate::route::{Access, Operations, ROUTES};
+use crate::route::{self, Access};
 
 /// The OpenAPI document of the HTTPS listener, as JSON with line breaks; the same text for the same
 /// program.
@@ -46,7 +46,9 @@ struct Paths;
 
 impl Modify for Paths {
     fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
-        document.merge(Operations::openapi());
+        for operations in route::operations() {
+            document.merge(operations);
+        }
     }
 }
 
@@ -90,7 +92,7 @@ struct Permissions;
 
 impl Modify for Permissions {
     fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
-        for route in ROUTES {
+        for route in route::all() {
             let Some(item) = document.paths.paths.get_mut(route.template) else {
                 continue;
             };
@@ -134,7 +136,7 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
         Access::Owner => vec![owner()],
         // The owner only until there is a cluster key.
         Access::Operator => vec![owner(), SecurityRequirement::new("ClusterKey", [""; 0])],
-        Access::Device => device(),
+        Access::Device | Access::Registration => device(),
         Access::File => vec![
             signature(&["ServiceConnect"]),
             SecurityRequirement::new("UploadToken", [""; 0]),

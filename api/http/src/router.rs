@@ -12,10 +12,13 @@ use percent_encoding::percent_decode_str;
 
 use crate::error::{ApiError, Code};
 use crate::params::Params;
-use crate::route::{ROUTES, Route};
+use crate::route::{self, Route};
 
 /// The parameter that takes all remaining segments, with their slashes.
 const REST: &str = "path";
+
+/// The parameter for an id scope. A scope begins with a digit, which no word of another route does.
+const SCOPE: &str = "scope";
 
 /// A route and the values of the parameters in its path.
 #[derive(Debug)]
@@ -28,7 +31,7 @@ pub(crate) struct Match {
 pub(crate) fn find(method: &Method, path: &str) -> Result<Match, ApiError> {
     let segments = split(path)?;
     let mut allowed = Vec::new();
-    for route in ROUTES {
+    for route in route::all() {
         if let Some(params) = match_template(route.template, &segments) {
             if route.method == *method {
                 return Ok(Match { route, params });
@@ -64,6 +67,9 @@ fn match_template(template: &'static str, segments: &[Cow<'_, str>]) -> Option<P
             Some(REST) => {
                 let rest = [segment].into_iter().chain(&mut given);
                 params.push((REST, Vec::from_iter(rest.map(Cow::as_ref)).join("/")));
+            }
+            Some(SCOPE) if !segment.starts_with(|first: char| first.is_ascii_digit()) => {
+                return None;
             }
             Some(_) if segment.is_empty() => return None,
             Some(name) => params.push((name, segment.to_string())),

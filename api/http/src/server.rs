@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 pub use launch::ServerHandle;
 pub(crate) use launch::{Launch, launch};
 
-use crate::body::BodyLimits;
 use crate::dispatch::dispatch;
 use crate::state::Shared;
 use crate::{HttpConfig, HttpState};
@@ -57,14 +56,7 @@ pub fn serve(
     let drain = config.drain + state.edge.longest_drain_delay();
     let proxies = state.edge.proxies().clone();
     let files = state.edge.files().clone();
-    let shared = web::Data::new(Shared {
-        state,
-        body: BodyLimits {
-            size: config.body_limit,
-            time: config.request_timeout,
-        },
-        shutdown: shutdown.clone(),
-    });
+    let shared = web::Data::new(Shared::new(state, config, shutdown.clone()));
     let settings = Launch {
         name: "https",
         listen: config.listen.clone(),

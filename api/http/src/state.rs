@@ -8,7 +8,7 @@ use roost_edge::Edge;
 use tokio_util::sync::CancellationToken;
 
 use crate::body::BodyLimits;
-use crate::{Admin, WebSocketTunnels};
+use crate::{Admin, HttpConfig, WebSocketTunnels};
 
 /// The services behind the routes.
 #[derive(Clone)]
@@ -37,4 +37,18 @@ pub(crate) struct Shared {
     pub(crate) body: BodyLimits,
     /// Fires when the server is to stop: long polls answer, and streams end.
     pub(crate) shutdown: CancellationToken,
+}
+
+impl Shared {
+    pub(crate) fn new(state: HttpState, config: &HttpConfig, shutdown: CancellationToken) -> Self {
+        let body = BodyLimits {
+            size: config.body_limit,
+            time: config.request_timeout,
+        };
+        Shared {
+            state,
+            body,
+            shutdown,
+        }
+    }
 }

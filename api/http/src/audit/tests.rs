@@ -2,16 +2,16 @@ use actix_web::HttpMessage;
 use actix_web::http::Method;
 use actix_web::test::TestRequest;
 
-use super::{Record, audited_action};
+use super::Record;
 use crate::error::ApiError;
 use crate::respond;
-use crate::route::{Access, ROUTES};
+use crate::route::{self, Access};
 use crate::router;
 
 #[test]
 fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_those_with_keys() {
-    for route in ROUTES {
-        let told = audited_action(&route.method, route.template, false);
+    for route in route::all() {
+        let told = route.audited_action(false);
         let is_change = match route.access {
             _ if route.method == Method::GET => {
                 ["/admin/backup/", "/admin/export", "/admin/policies/"]
@@ -42,7 +42,7 @@ fn record(method: Method, uri: &str) -> (actix_web::HttpRequest, Option<super::P
     let request = TestRequest::with_uri(uri).method(method.clone());
     let request = request.to_http_request();
     let found = router::find(&method, request.uri().path()).unwrap();
-    let pending = Record::begin(&request, &method, found.route.template, &found.params);
+    let pending = Record::begin(&request, found.route, &found.params);
     (request, pending)
 }
 

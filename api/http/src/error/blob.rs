@@ -80,7 +80,7 @@ impl ApiError {
             .replace('<', "&lt;")
             .replace('>', "&gt;");
         let text = text.replace(char::is_control, " ");
-        HttpResponse::build(self.code.status())
+        self.response()
             .insert_header((header::CONTENT_TYPE, "application/xml"))
             .insert_header(("x-ms-error-code", code))
             .insert_header((REQUEST_ID_HEADER, id.as_str()))

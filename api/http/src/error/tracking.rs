@@ -22,6 +22,10 @@ impl Tracking {
         }
     }
 
+    pub(super) fn time(&self) -> Timestamp {
+        self.at
+    }
+
     /// The bare id, as in `x-ms-request-id`.
     pub(crate) fn id(&self) -> String {
         self.id.to_string()

@@ -5,7 +5,7 @@ use roost_model::Permissions;
 use serde_json::Value;
 
 use super::openapi;
-use crate::route::{Access, ROUTES};
+use crate::route::{self, Access};
 
 const UPDATE: &str = "ROOST_UPDATE=1 cargo test -p roost-http openapi";
 
@@ -27,8 +27,7 @@ fn the_document_has_exactly_the_routes_of_the_table() {
             documented.insert(format!("{} {path}", method.to_uppercase()));
         }
     }
-    let table: BTreeSet<_> = ROUTES
-        .iter()
+    let table: BTreeSet<_> = route::all()
         .map(|route| format!("{} {}", route.method, route.template))
         .collect();
     assert_eq!(documented, table);
@@ -37,7 +36,7 @@ fn the_document_has_exactly_the_routes_of_the_table() {
 #[test]
 fn the_tags_tell_who_may_call() {
     let document = document();
-    for route in ROUTES {
+    for route in route::all() {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let tag = match route.access {
             Access::ServiceConnect if !route.template.starts_with("/messages/events") => "service",
@@ -47,7 +46,7 @@ fn the_tags_tell_who_may_call() {
             | Access::ModulesWrite => "registry",
             Access::ServiceConnect => "events",
             Access::Owner | Access::Operator => "admin",
-            Access::Device | Access::File | Access::Tunnel => "device",
+            Access::Device | Access::File | Access::Tunnel | Access::Registration => "device",
         };
         assert_eq!(operation["tags"][0], tag, "{route:?}");
     }
@@ -78,11 +77,10 @@ fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
             ));
         }
     }
-    let in_the_table: BTreeSet<_> = ROUTES
-        .iter()
+    let in_the_table: BTreeSet<_> = route::all()
         .map(|route| {
             let needed = match route.access {
-                Access::Device => Some(Permissions::DEVICE_CONNECT),
+                Access::Device | Access::Registration => Some(Permissions::DEVICE_CONNECT),
                 access => access.permissions(),
             };
             let method = route.method.to_string();
@@ -99,7 +97,7 @@ fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
 #[test]
 fn the_page_names_for_every_route_the_parameters_that_its_query_may_have() {
     let document = document();
-    for route in ROUTES {
+    for route in route::all() {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let parameters = operation["parameters"].as_array().into_iter().flatten();
         let in_query = parameters.filter(|parameter| parameter["in"] == "query");
@@ -113,7 +111,7 @@ fn the_page_names_for_every_route_the_parameters_that_its_query_may_have() {
 #[test]
 fn routes_that_are_not_of_the_service_say_so() {
     let document = document();
-    for route in ROUTES {
+    for route in route::all() {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let said = operation["summary"]
             .as_str()

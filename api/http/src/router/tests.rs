@@ -3,7 +3,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proptest::prelude::*;
 
 use super::{find, resource};
-use crate::route::ROUTES;
+use crate::route;
 
 fn template_of(method: &Method, path: &str) -> &'static str {
     find(method, path).unwrap().route.template
@@ -105,8 +105,8 @@ fn a_token_for_a_device_never_covers_what_is_about_all_of_them() {
 
 #[test]
 fn no_two_lines_of_the_table_answer_the_same_request() {
-    for (n, a) in ROUTES.iter().enumerate() {
-        for b in &ROUTES[n + 1..] {
+    for (n, a) in route::all().enumerate() {
+        for b in route::all().skip(n + 1) {
             assert!(
                 a.method != b.method || a.template != b.template,
                 "{a:?} {b:?}"

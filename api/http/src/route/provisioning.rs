@@ -1,0 +1,5 @@
+//! The routes of device provisioning.
+
+use super::row::routes;
+
+routes! {}

@@ -1,0 +1,175 @@
+//! A row of a table of routes, and the macro that writes a table.
+//!
+//! ```text
+//! PUT "/things/{id}" Owner => thing::put ["dryRun"] {own, audit("put thing")},
+//! ```
+//!
+//! The brackets list the parameters of the query; the braces list methods of [`Options`]. Both may be left out.
+
+use actix_web::http::Method;
+use futures::future::LocalBoxFuture;
+use roost_model::Permissions;
+
+use crate::call::Call;
+use crate::json::UnknownFields;
+use crate::respond::Answer;
+
+/// One row of a table.
+pub(crate) struct Route {
+    pub(crate) method: Method,
+    pub(crate) template: &'static str,
+    pub(crate) access: Access,
+    /// The parameters that its query has, besides `api-version`.
+    pub(crate) query: &'static [&'static str],
+    pub(crate) options: Options,
+    pub(crate) handler: fn(Call) -> LocalBoxFuture<'static, Answer>,
+}
+
+/// What a row says in braces.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Options {
+    is_own: bool,
+    audit: Option<&'static str>,
+    audit_update: Option<&'static str>,
+    has_provisioning_errors: bool,
+}
+
+impl Options {
+    pub(crate) const NONE: Options = Options {
+        is_own: false,
+        audit: None,
+        audit_update: None,
+        has_provisioning_errors: false,
+    };
+
+    /// IoT Hub lacks the route, so unknown query parameters and fields are refused.
+    pub(crate) const fn own(mut self) -> Self {
+        self.is_own = true;
+        self
+    }
+
+    /// Every request writes a line with this action to the audit log.
+    pub(crate) const fn audit(mut self, action: &'static str) -> Self {
+        self.audit = Some(action);
+        self
+    }
+
+    /// The action of a request with `If-Match`, where it differs.
+    pub(crate) const fn audit_update(mut self, action: &'static str) -> Self {
+        self.audit_update = Some(action);
+        self
+    }
+
+    /// Errors have the body of the provisioning service.
+    pub(crate) const fn provisioning_errors(mut self) -> Self {
+        self.has_provisioning_errors = true;
+        self
+    }
+}
+
+impl Route {
+    /// Whether IoT Hub does not have it.
+    pub(crate) fn is_own(&self) -> bool {
+        self.options.is_own
+    }
+
+    /// The name of the action, if the route is audited.
+    pub(crate) fn audited_action(&self, is_update: bool) -> Option<&'static str> {
+        let update = self.options.audit_update.filter(|_| is_update);
+        update.or(self.options.audit)
+    }
+
+    pub(crate) fn has_provisioning_errors(&self) -> bool {
+        self.options.has_provisioning_errors
+    }
+
+    /// The treatment of unknown fields in its body.
+    pub(crate) fn unknown_fields(&self) -> UnknownFields {
+        match self.is_own() {
+            true => UnknownFields::Refuse,
+            false => UnknownFields::Ignore,
+        }
+    }
+}
+
+impl std::fmt::Debug for Route {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {} ({:?})", self.method, self.template, self.access)
+    }
+}
+
+/// The right that a route requires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// A shared access policy with RegistryRead.
+    RegistryRead,
+    /// A shared access policy with RegistryWrite.
+    RegistryWrite,
+    /// A shared access policy with RegistryRead, or the device whose modules they are.
+    ModulesRead,
+    /// A shared access policy with RegistryWrite, or the device whose modules they are.
+    ModulesWrite,
+    /// A shared access policy with ServiceConnect.
+    ServiceConnect,
+    /// A shared access policy with every permission, as `iothubowner` has.
+    Owner,
+    /// The cluster key; until there is one, the owner of the only hub.
+    Operator,
+    /// The device itself; the edge checks the credential where the identity lives.
+    Device,
+    /// The token of an upload in the query, which the handler checks, or else a policy with ServiceConnect.
+    File,
+    /// Anyone: the protocol inside the WebSocket carries the credential, or the handler checks a stream's token.
+    Tunnel,
+    /// A device that registers: the handler selects the hub by the id scope, and checks the credential.
+    Registration,
+}
+
+impl Access {
+    /// The permissions that the guard asks for, `None` when the credential is checked further in.
+    pub(crate) fn permissions(self) -> Option<Permissions> {
+        match self {
+            Access::RegistryRead | Access::ModulesRead => Some(Permissions::REGISTRY_READ),
+            Access::RegistryWrite | Access::ModulesWrite => Some(Permissions::REGISTRY_WRITE),
+            Access::ServiceConnect | Access::File => Some(Permissions::SERVICE_CONNECT),
+            Access::Owner | Access::Operator => Some(
+                Permissions::REGISTRY_READ
+                    .union(Permissions::REGISTRY_WRITE)
+                    .union(Permissions::SERVICE_CONNECT)
+                    .union(Permissions::DEVICE_CONNECT),
+            ),
+            Access::Device | Access::Tunnel | Access::Registration => None,
+        }
+    }
+
+    /// Whether the callers are devices, whose credentials are checked further in.
+    pub(crate) fn is_for_devices(self) -> bool {
+        self.permissions().is_none()
+    }
+
+    /// Whether a device may call with its own credential, for its own modules.
+    pub(crate) fn is_for_module_owners(self) -> bool {
+        matches!(self, Access::ModulesRead | Access::ModulesWrite)
+    }
+}
+
+/// Defines the table `ROUTES`, and `Operations`, its part of the OpenAPI document.
+macro_rules! routes {
+    ($($method:ident $template:literal $access:ident => $resource:ident::$handler:ident
+        $([$($query:literal)*])? $({$($option:ident $(($($value:expr),*))?),*})?,)*) => {
+        pub(crate) static ROUTES: &[$crate::route::Route] = &[$($crate::route::Route {
+            method: actix_web::http::Method::$method,
+            template: $template,
+            access: $crate::route::Access::$access,
+            query: &[$($($query),*)?],
+            options: $crate::route::row::Options::NONE $($(.$option($($($value),*)?))*)?,
+            handler: |call| Box::pin($resource::$handler(call)),
+        },)*];
+
+        #[derive(utoipa::OpenApi)]
+        #[openapi(paths($($resource::$handler),*))]
+        pub(crate) struct Operations;
+    };
+}
+
+pub(super) use routes;
