@@ -1,1 +1,38 @@
-//! The documents of the admin routes.
+//! The JSON documents of the routes under `/admin`.
+//!
+//! ```text
+//!               ┌─► roost-http answers with them ─► docs/openapi.json ─► the dashboard's types
+//! roost-admin ──┤
+//!               └─► the command line reads them
+//! ```
+//!
+//! The command line also talks to nodes of earlier and later releases. So a field that a release has added has a
+//! default, and unknown fields of an answer are ignored. The fields of requests are optional even where they are
+//! required, so that the server can name the one that is missing.
+
+mod address;
+mod certificate;
+mod cluster;
+mod file;
+mod hub;
+mod hub_move;
+mod policy;
+mod recovery;
+mod routing;
+mod status;
+mod stream;
+
+pub use address::{AddressMove, AddressStatus};
+pub use certificate::{CertificateAuthority, HubCertificate, NewHubCertificate, RevocationList};
+pub use cluster::{ClusterKey, ClusterLevel, JoinNode, ReplicaChecksums};
+pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileStatus};
+pub use hub::{Ceiling, Ceilings, CreatedHub, HubStatus, NewHub};
+pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
+pub use policy::{Policy, PolicyUpdate};
+pub use recovery::{HubRescue, RescuePlan, RescuedPartition, RestoredHub};
+pub use routing::{
+    EndpointDeadLetter, EndpointDeadLetters, EndpointHealth, EndpointPartition, HealthStatus,
+    RoutingHealth,
+};
+pub use status::{ClusterStatus, NodeStatus, PartitionStatus, TimeSource};
+pub use stream::DeviceStream;

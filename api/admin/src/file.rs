@@ -1,0 +1,106 @@
+//! The documents of `/admin/files` and `/admin/files-status`.
+
+use std::collections::BTreeMap;
+
+use roost_model::HubName;
+use roost_model::file::StoredFile;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A file that the hub stores.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct File {
+    pub name: String,
+    /// Where a policy reads it with the Blob protocol.
+    pub url: String,
+    pub size_in_bytes: u64,
+    pub etag: String,
+    pub last_modified: String,
+    /// The device that has uploaded it; null for a file of a back end.
+    pub device_id: Option<String>,
+    pub content_type: Option<String>,
+    /// In hex. Known for the files of back ends.
+    pub sha256: Option<String>,
+    /// The writer's headers `x-ms-meta-*`.
+    pub metadata: BTreeMap<String, String>,
+    /// Its copy in an object store, once the nodes no longer hold it.
+    pub object_url: Option<String>,
+}
+
+impl File {
+    /// Describes a file of `hub`.
+    pub fn new(file: StoredFile, hub: &HubName) -> Self {
+        let hex = |digest: [u8; 32]| digest.map(|byte| format!("{byte:02x}")).concat();
+        Self {
+            name: file.name.to_string(),
+            url: file.name.url(hub),
+            size_in_bytes: file.content.size,
+            etag: file.etag.to_string(),
+            last_modified: file.modified_at.to_iso(),
+            device_id: file.device.map(|device| device.to_string()),
+            content_type: file.headers.content_type,
+            sha256: file.headers.sha256.map(hex),
+            metadata: file.headers.metadata,
+            object_url: file.object.map(|object| object.url),
+        }
+    }
+}
+
+/// A page of a hub's files.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct FilePage {
+    /// By name.
+    pub value: Vec<File>,
+    /// `after` for the next page; null after the last.
+    pub next: Option<String>,
+}
+
+/// The totals of a hub's files, and whether they are safe.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FileStatus {
+    pub files: u64,
+    /// The size of the files that the nodes hold, each counted once.
+    pub local_bytes: u64,
+    /// The setting `files.max_total_size`.
+    pub max_local_bytes: u64,
+    pub open_uploads: u64,
+    /// Notifications that wait for a back end.
+    pub notifications: u64,
+    /// Whether a partition refuses new uploads because its leader's disk is nearly full.
+    pub is_disk_full: bool,
+    /// Null if the hub has none.
+    pub object_store: Option<FileObjectStoreStatus>,
+    /// The replicas that are not known to have every file.
+    pub incomplete_replicas: Vec<FileReplicaStatus>,
+}
+
+/// The object store to which a hub's files are copied.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FileObjectStoreStatus {
+    pub endpoint: String,
+    /// The size of the files that are in an object store.
+    pub bytes: u64,
+    /// Files that wait for their copy.
+    pub uncopied_files: u64,
+    /// Notifications that wait for a copy.
+    pub withheld_notifications: u64,
+    pub is_paused: bool,
+    /// Null while copies succeed.
+    pub failing_since: Option<String>,
+    pub failure: Option<String>,
+}
+
+/// A replica that is not known to have every file.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FileReplicaStatus {
+    pub partition: u16,
+    pub node: u64,
+    /// Missing files that a reachable node has; null if the replica is down or catching up.
+    pub repairable_files: Option<u64>,
+    /// Missing files that no reachable node has; null likewise.
+    pub unavailable_files: Option<u64>,
+}

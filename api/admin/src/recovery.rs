@@ -1,0 +1,50 @@
+//! The documents that rescue or restore one hub.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// What a rescue of a hub would do, or has done.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RescuePlan {
+    /// The nodes that are down and may hold replicas of these partitions. A rescue retires them.
+    pub lost: Vec<u64>,
+    /// The partitions without a quorum.
+    pub partitions: Vec<RescuedPartition>,
+    /// Other hubs that have lost their quorum with these nodes, and need a rescue of their own afterwards.
+    pub other_hubs: Vec<String>,
+}
+
+/// A partition without a quorum.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RescuedPartition {
+    /// Its number.
+    pub id: u16,
+    /// The node with the best surviving replica; null if there is none, and the partition begins empty.
+    pub node: Option<u64>,
+    /// The last entry of that replica's log, as `index@term`.
+    pub last_entry: Option<String>,
+    /// Whether a voter has survived. Otherwise anything may be missing, and not only the last writes.
+    pub is_complete: bool,
+}
+
+/// What a rescue gives up.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HubRescue {
+    /// The nodes whose data is gone for good, exactly as the plan lists them. They are retired.
+    #[schema(required, example = json!([11, 12]))]
+    pub lost: Option<Vec<u64>>,
+    /// The partitions that go on although no complete replica has survived.
+    pub accept_loss: Option<Vec<u16>>,
+}
+
+/// The answer to a restore.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct RestoredHub {
+    /// Its host name.
+    pub name: String,
+    /// What could not be restored, such as a floating IP that is in use.
+    pub warnings: Vec<String>,
+}

@@ -1,0 +1,137 @@
+//! The answer of `GET /admin/cluster`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::hub::HubStatus;
+
+/// The cluster as one node sees it.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterStatus {
+    /// The cluster's name.
+    pub name: String,
+    /// The node that answers.
+    pub answered_by: u64,
+    /// The meta group's leader, if known.
+    pub meta_leader: Option<u64>,
+    /// All nodes.
+    pub nodes: Vec<NodeStatus>,
+    /// All hubs, the oldest first.
+    #[serde(default)]
+    #[schema(required)]
+    pub hubs: Vec<HubStatus>,
+    /// The hub whose partitions are listed.
+    #[serde(default)]
+    #[schema(required)]
+    pub hub: String,
+    /// All partitions of that hub.
+    pub partitions: Vec<PartitionStatus>,
+    /// The cluster's time.
+    #[serde(default)]
+    #[schema(required, format = DateTime)]
+    pub time: String,
+    /// The source of that time.
+    #[serde(default)]
+    #[schema(required)]
+    pub clock: TimeSource,
+    /// The level at which the cluster works.
+    #[serde(default)]
+    #[schema(required)]
+    pub level: u8,
+    /// The highest level that the answering node's release knows.
+    #[serde(default)]
+    #[schema(required)]
+    pub newest_level: u8,
+    /// Empty when every node is up and every partition of every hub has all its replicas. Release 0.1 lists none.
+    #[schema(value_type = Vec<String>, required)]
+    pub problems: Option<Vec<String>>,
+    /// Warnings that are no failure yet.
+    #[serde(default)]
+    #[schema(required)]
+    pub notes: Vec<String>,
+}
+
+/// The source of a node's time: `agreed` by a majority of the clocks, `held` since the majority was last in reach, the
+/// node's `own` clock, or `none` yet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum TimeSource {
+    Agreed,
+    Held,
+    Own,
+    #[default]
+    #[serde(other)]
+    None,
+}
+
+/// One node.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeStatus {
+    /// Its number.
+    pub id: u64,
+    /// Where its peers reach it.
+    pub address: String,
+    /// How often it was started; 0 if it never was.
+    pub incarnation: u64,
+    /// Whether the answering node has a live link to it.
+    pub reachable: bool,
+    /// The number of partitions that it leads.
+    pub leads: usize,
+    /// The number of partitions of which it should hold a replica.
+    pub replicas: usize,
+    /// By how much its wall clock is ahead of the cluster's time; null unless it was just heard.
+    pub clock_offset_seconds: Option<f64>,
+    /// The highest level that its release knows; null when it cannot be reached.
+    pub newest_level: Option<u8>,
+    /// Why it must not be stopped at the moment; null when it may be.
+    pub needed: Option<String>,
+    /// The version of its program; null when it cannot be reached.
+    pub release: Option<String>,
+    /// The free space on the disk of its data; null when it has not reported it.
+    pub free_bytes: Option<u64>,
+}
+
+/// One partition.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PartitionStatus {
+    /// Its number.
+    pub id: u16,
+    /// Its leader, if known.
+    pub leader: Option<u64>,
+    /// Where its replicas should be, the preferred leader first.
+    pub replicas: Vec<u64>,
+    /// Its voters, as the answering node knows them; empty when that holds no replica.
+    pub voters: Vec<u64>,
+    /// Its voters, as its leader knows them; empty without a leader.
+    #[serde(default)]
+    #[schema(required)]
+    pub copies: Vec<u64>,
+    /// The term of its leader.
+    pub term: Option<u64>,
+    /// The last log index of the answering node's replica.
+    pub last_log_index: Option<u64>,
+    /// The last applied index of the answering node's replica.
+    pub applied_index: Option<u64>,
+    /// The last index that is no longer in the answering node's log. A replica that is behind it needs a snapshot.
+    pub purged_index: Option<u64>,
+    /// If the answering node leads: the last log index on each node's disk; null for a node that has not answered yet.
+    #[schema(value_type = Option<BTreeMap<String, Option<u64>>>)]
+    pub replicated: Option<BTreeMap<u64, Option<u64>>>,
+    /// By how much its newest event is dated in the future; null when the answering node holds no replica.
+    pub dated_ahead_seconds: Option<f64>,
+}
+
+impl PartitionStatus {
+    /// The node that lacks the most log entries, and their number. Only the leader knows.
+    pub fn furthest_behind(&self) -> Option<(u64, u64)> {
+        let last = self.last_log_index?;
+        let known = self.replicated.as_ref()?.iter();
+        let lacks = known.map(|(node, at)| (*node, last.saturating_sub(at.unwrap_or(0))));
+        lacks.max_by_key(|(_, lacks)| *lacks)
+    }
+}
