@@ -7,11 +7,14 @@
 //! All lines have the target `audit`. Daily traffic (telemetry, messages, twins, methods, checkpoints) writes none.
 //! Neither do reads, except those of a policy's keys, and backups and exports, which contain every device's.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use actix_web::http::header;
 use actix_web::{HttpMessage, HttpRequest};
 use roost_edge::Principal;
+use roost_model::ErrorCode;
 
-use crate::error::{ERROR_CODE_HEADER, REQUEST_ID_HEADER};
+use crate::error::{ApiError, ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
 use crate::params::Params;
 use crate::respond::Answer;
@@ -21,6 +24,9 @@ use crate::route::Route;
 const LONGEST: usize = 256;
 /// Characters of the details in a line.
 const LONGEST_DETAILS: usize = 4096;
+
+/// One for the process, as its log is.
+static LOG_IS_FULL: AtomicBool = AtomicBool::new(false);
 
 /// A change that is asked for, as its line will tell it. It travels with the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +59,21 @@ struct Refused {
     code: String,
     tracking: String,
     reason: Option<String>,
+}
+
+/// Refuses or admits again the requests that write an audit line. The process calls it when its log has no room for
+/// more of them.
+pub fn set_audit_log_full(is_full: bool) {
+    LOG_IS_FULL.store(is_full, Ordering::Relaxed);
+}
+
+/// Errors: ServiceUnavailable while the log has no room for the line of an audited request.
+pub(crate) fn check_room() -> Result<(), ApiError> {
+    if !LOG_IS_FULL.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    let text = "the audit log of this node cannot be written, so nothing was changed: ask another node, or repair the output of the log";
+    Err(ApiError::new(ErrorCode::ServiceUnavailable, text))
 }
 
 // === impl Record ===

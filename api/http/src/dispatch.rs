@@ -5,7 +5,7 @@ use actix_web::{HttpMessage, HttpRequest, web};
 use roost_edge::{Edge, Principal, Protocol};
 use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 
-use crate::audit::Record;
+use crate::audit::{self, Record};
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::observe::RouteLabel;
@@ -20,19 +20,28 @@ use crate::{certificate, files, headers, respond};
 
 /// Every request comes here: find its route, check the caller, run the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
-    let found = router::find(&method(&request), request.uri().path())?;
+    let found = router::find(&method(&request), path(&request))?;
     let route = found.route;
     RouteLabel::set(&request, route.template);
+    if route.audited_action(false).is_some() {
+        audit::check_room().map_err(|error| in_form_of(route, error))?;
+    }
     let change = Record::begin(&request, route, &found.params);
-    let answer = match serve(request, payload, found).await {
-        Err(error) if route.access == Access::File => Err(error.for_blob_client(None)),
-        Err(error) if route.has_provisioning_errors() => Err(error.for_provisioning_client()),
-        answer => answer,
-    };
+    let answer = serve(request, payload, found).await;
+    let answer = answer.map_err(|error| in_form_of(route, error));
     if let Some(change) = change {
         change.answered(&answer);
     }
     answer
+}
+
+/// The error in the form that the route's clients read.
+fn in_form_of(route: &Route, error: ApiError) -> ApiError {
+    match route.access {
+        Access::File => error.for_blob_client(None),
+        _ if route.has_provisioning_errors() => error.for_provisioning_client(),
+        _ => error,
+    }
 }
 
 async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Answer {
@@ -129,6 +138,17 @@ fn method(request: &HttpRequest) -> Method {
     match request.method() {
         &Method::POST if is_patch => Method::PATCH,
         method => method.clone(),
+    }
+}
+
+/// The effective path. The provisioning SDKs of C# and Java, and plain MQTT clients, open their WebSocket at `/` or
+/// `/mqtt`.
+fn path(request: &HttpRequest) -> &str {
+    let upgrade = request.headers().get(header::UPGRADE);
+    let is_web_socket = upgrade.is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"));
+    match request.uri().path() {
+        "/" | "/mqtt" | "/mqtt/" if is_web_socket => "/$iothub/websocket",
+        path => path,
     }
 }
 

@@ -49,6 +49,7 @@ mod transport;
 mod tunnel;
 
 pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub};
+pub use audit::set_audit_log_full;
 pub use config::HttpConfig;
 pub use export::export_lines;
 pub use openapi::openapi;

@@ -30,7 +30,7 @@ mod job_link;
 mod keys;
 pub(crate) mod method;
 mod module;
-mod monitor;
+pub(crate) mod monitor;
 mod plain;
 mod policy;
 mod provisioning;
