@@ -3,6 +3,7 @@
 pub(crate) mod address_daemon;
 pub(crate) mod config;
 pub(crate) mod instance;
+pub(crate) mod log;
 pub(crate) mod owner_socket;
 pub(crate) mod run;
 pub(crate) mod stop_timeouts;

@@ -46,6 +46,10 @@ pub(crate) enum NoSuchKey {
         "the cluster has no key yet, so the hub's owner has its rights; `roost cluster key` makes one"
     )]
     ClusterKey,
+    #[error(
+        "the node cannot write its audit log, and shows no key until it can; ask another node, or repair the output of the log"
+    )]
+    AuditLogFull,
 }
 
 impl KeyRequest {
@@ -155,7 +159,10 @@ async fn answer_request(mut stream: UnixStream, cluster: &Cluster) -> anyhow::Re
         .read_to_end(&mut bytes)
         .await?;
     let request: KeyRequest = serde_json::from_slice(&bytes)?;
-    let found = request.look_up(&cluster.meta().borrow());
+    let found = match super::log::is_full() {
+        true => Err(NoSuchKey::AuditLogFull),
+        false => request.look_up(&cluster.meta().borrow()),
+    };
     if let Ok(found) = &found {
         let uid = stream.peer_cred().ok().map(|caller| caller.uid());
         let whose = match request.is_for_cluster() {

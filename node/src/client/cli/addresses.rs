@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 
+use crate::daemon::address_daemon;
 use crate::daemon::config::NodeConfig;
-use crate::daemon::{address_daemon, telemetry};
+use crate::daemon::log::Log;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -28,7 +29,7 @@ pub(super) struct AddressesArgs {
 impl AddressesArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
         let config = NodeConfig::load(&self.config)?;
-        telemetry::start_logging(&config.log)?;
+        let _log = Log::start(&config.log)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();

@@ -16,7 +16,7 @@ use rustls::{ClientConfig, RootCertStore};
 use crate::client::dev::DEFAULT_DATA;
 use crate::client::service::{TargetArgs, http_client, trusting};
 use crate::daemon::config::LogConfig;
-use crate::daemon::telemetry;
+use crate::daemon::log::Log;
 use crate::signals::Signals;
 use crate::{clock, files};
 
@@ -146,7 +146,7 @@ impl AgentArgs {
             clock: clock::after,
         };
         let mut signals = Signals::listen()?;
-        telemetry::start_logging(&LogConfig::default())?;
+        let _log = Log::start(&LogConfig::default())?;
         let allowed = Vec::from_iter(agent.allowed.iter().map(Allowed::to_string));
         tracing::info!(allowed = allowed.join(","), "starting");
         tokio::select! {

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::daemon::config::{LogConfig, NodeConfig, unknown_variables};
-use crate::daemon::{run, telemetry};
-use crate::output::{print_error, reasons};
+use crate::daemon::log::Log;
+use crate::daemon::run;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -28,23 +28,26 @@ pub(super) struct NodeArgs {
 
 impl NodeArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let (format, outcome) = match NodeConfig::load(&self.config) {
-            Ok(config) => (config.log.format, run_logged(config).await),
-            Err(error) => {
-                let format = NodeConfig::log_format(&self.config);
-                let log = LogConfig {
-                    format,
-                    ..LogConfig::default()
-                };
-                // Without a log the error is told as text.
-                let _ = telemetry::start_logging(&log);
-                (format, Err(error.into()))
-            }
+        let config = NodeConfig::load(&self.config);
+        let log_config = match &config {
+            Ok(config) => config.log.clone(),
+            Err(_) => LogConfig {
+                format: NodeConfig::log_format(&self.config),
+                ..LogConfig::default()
+            },
         };
-        if let Err(error) = &outcome
-            && !telemetry::log_last_error(format, &reasons(error))
-        {
-            print_error(error);
+        let log = match (Log::start(&log_config), &config) {
+            (Ok(log), Ok(config)) => log.with_fallback_in(&config.storage.dir),
+            (Ok(log), Err(_)) => log,
+            (Err(error), _) => return Err(config.err().map_or(error, Into::into)),
+        };
+        let outcome = match config {
+            Ok(config) => run_logged(config).await,
+            Err(error) => Err(error.into()),
+        };
+        match &outcome {
+            Ok(()) => drop(log),
+            Err(error) => log.finish_with(error),
         }
         exit_at_once(outcome.is_err().into())
     }
@@ -53,7 +56,6 @@ impl NodeArgs {
 /// Ends the process without the exit handlers of its libraries. Threads of the listeners, the runtime and RocksDB still
 /// run, and would crash on what these handlers free. Everything that must last is synced by now.
 fn exit_at_once(status: i32) -> ! {
-    let _ = std::io::Write::flush(&mut std::io::stdout());
     #[expect(
         unsafe_code,
         reason = "the standard library has no exit without handlers"
@@ -65,7 +67,6 @@ fn exit_at_once(status: i32) -> ! {
 }
 
 async fn run_logged(config: NodeConfig) -> anyhow::Result<()> {
-    telemetry::start_logging(&config.log)?;
     for told in unknown_variables(&config, &super::config::variables()) {
         tracing::warn!("{told}");
     }

@@ -48,7 +48,7 @@ const LEVELS: [(&str, &str); 11] = [
 ];
 
 /// Parts of the program that write to the log under their own names.
-const PARTS: [&str; 11] = [
+const PARTS: [&str; 18] = [
     "roost",
     "roost_model",
     "roost_engine",
@@ -59,6 +59,13 @@ const PARTS: [&str; 11] = [
     "roost_mqtt",
     "roost_amqp",
     "roost_http",
+    "roost_broker",
+    "roost_provisioning",
+    "roost_monitor",
+    "roost_files",
+    "roost_streams",
+    "roost_sinks",
+    "roost_tunnel",
     "openraft",
 ];
 

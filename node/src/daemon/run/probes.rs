@@ -75,6 +75,7 @@ impl State {
 
     fn render(&self) -> String {
         metrics::observe_process(files::count_open());
+        crate::daemon::log::observe();
         let text = self.shared.recorder.render();
         match self.shared.hub_labels.get() {
             Some(labels) => labels.borrow().without_deleted(&text),

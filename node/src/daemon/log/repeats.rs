@@ -1,0 +1,188 @@
+//! Rate limits for repeated lines: a token bucket for each call site and cause, and one for all of them together.
+//!
+//! A cause that has used up its burst is counted and not written, until an interval in which it is rare again.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+use tracing::callsite::Identifier;
+use tracing::{Level, Metadata};
+
+use super::cause::Cause;
+
+/// Lines that one cause may write after a quiet time.
+const BURST: u32 = 1_000;
+/// Lines that a cause regains in an interval, unless it was summed up in it and more frequent than this.
+const REFILL: u32 = 50;
+/// Lines that all causes together may write beyond the first [`REFILL`] of each.
+const SHARED_BURST: u32 = 10_000;
+/// Lines of those that are regained in an interval.
+const SHARED_REFILL: u32 = 250;
+/// Causes that are told apart at one call site; further ones share a bucket.
+const MAX_CAUSES: usize = 64;
+
+/// The buckets of all call sites.
+#[derive(Debug, Default)]
+pub(super) struct Repeats(Mutex<State>);
+
+/// The lines of one cause that were not written in an interval.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Summary {
+    pub(super) level: Level,
+    /// The lines' target.
+    pub(super) source: &'static str,
+    pub(super) count: u64,
+    /// The cause as the first of them put it.
+    pub(super) example: String,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Buckets by the key of their cause; `None` is that of all further causes.
+    sites: HashMap<Identifier, HashMap<Option<u64>, Bucket>>,
+    shared_used: u32,
+    suppressed: u64,
+}
+
+#[derive(Debug, Default)]
+struct Bucket {
+    used: u32,
+    /// Whether more than [`REFILL`] lines were counted in the last interval.
+    is_flooded: bool,
+    summary: Option<Summary>,
+}
+
+impl Repeats {
+    /// Whether the line is written; otherwise it is counted.
+    pub(super) fn admit(&self, site: &'static Metadata<'static>, cause: Cause<'_>) -> bool {
+        let state = &mut *self.0.lock();
+        let buckets = state.sites.entry(site.callsite()).or_default();
+        let has_own = buckets.len() < MAX_CAUSES || buckets.contains_key(&Some(cause.key));
+        let bucket = buckets.entry(has_own.then_some(cause.key)).or_default();
+        let is_rare = bucket.used < REFILL;
+        if is_rare || (bucket.used < BURST && state.shared_used < SHARED_BURST) {
+            bucket.used += 1;
+            state.shared_used += u32::from(!is_rare);
+            return true;
+        }
+        let summary = bucket.summary.get_or_insert_with(|| Summary {
+            level: *site.level(),
+            source: site.target(),
+            count: 0,
+            example: cause.text.to_owned(),
+        });
+        summary.count += 1;
+        state.suppressed += 1;
+        false
+    }
+
+    /// Refills the buckets, forgets those that are full, and returns what was counted.
+    pub(super) fn end_interval(&self) -> Vec<Summary> {
+        let state = &mut *self.0.lock();
+        state.shared_used = state.shared_used.saturating_sub(SHARED_REFILL);
+        let mut summaries = Vec::new();
+        for buckets in state.sites.values_mut() {
+            buckets.retain(|_, bucket| {
+                let summary = bucket.summary.take();
+                let count = summary.as_ref().map(|summary| summary.count);
+                bucket.used = match count {
+                    Some(count) if count > u64::from(REFILL) => BURST,
+                    // The flood is over.
+                    _ if bucket.is_flooded => 0,
+                    Some(_) | None => bucket.used.saturating_sub(REFILL),
+                };
+                bucket.is_flooded = bucket.used == BURST;
+                summaries.extend(summary);
+                bucket.used > 0
+            });
+        }
+        summaries
+    }
+
+    /// Lines that were counted since the process started.
+    pub(super) fn suppressed(&self) -> u64 {
+        self.0.lock().suppressed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::callsite::Callsite as _;
+    use tracing::metadata::Kind;
+
+    use super::*;
+
+    macro_rules! site {
+        () => {
+            tracing::callsite! { name: "test", kind: Kind::EVENT, target: "part", level: Level::WARN, fields: }
+                .metadata()
+        };
+    }
+
+    /// Offers so many lines, and returns how many are written.
+    fn offer(repeats: &Repeats, site: &'static Metadata<'static>, key: u64, lines: u32) -> u32 {
+        let cause = Cause { key, text: "why" };
+        (0..lines)
+            .map(|_| u32::from(repeats.admit(site, cause)))
+            .sum()
+    }
+
+    #[test]
+    fn a_flood_writes_its_burst_and_then_one_summary_an_interval() {
+        let (repeats, site) = (Repeats::default(), site!());
+        assert_eq!(offer(&repeats, site, 1, BURST + 500), BURST);
+        let summary = |count| Summary {
+            level: Level::WARN,
+            source: "part",
+            count,
+            example: "why".to_owned(),
+        };
+        assert_eq!(repeats.end_interval(), [summary(500)]);
+        assert_eq!(offer(&repeats, site, 1, 700), 0);
+        assert_eq!(repeats.end_interval(), [summary(700)]);
+        assert_eq!(repeats.suppressed(), 1_200);
+    }
+
+    #[test]
+    fn a_cause_that_is_rare_again_is_written_again() {
+        let (repeats, site) = (Repeats::default(), site!());
+        offer(&repeats, site, 1, 2 * BURST);
+        repeats.end_interval();
+        assert_eq!(offer(&repeats, site, 1, 3), 0);
+        repeats.end_interval();
+        assert_eq!(offer(&repeats, site, 1, 3), 3);
+    }
+
+    #[test]
+    fn floods_hide_no_other_cause_and_no_other_site() {
+        let (repeats, site) = (Repeats::default(), site!());
+        for key in 0..20 {
+            offer(&repeats, site, key, 2 * BURST);
+        }
+        assert_eq!(offer(&repeats, site, 99, REFILL), REFILL);
+        assert_eq!(offer(&repeats, site!(), 1, REFILL), REFILL);
+    }
+
+    #[test]
+    fn many_floods_and_ever_new_causes_write_a_bounded_number_of_lines() {
+        let (repeats, floods, novelties) = (Repeats::default(), site!(), site!());
+        let mut lines = 0;
+        for interval in 0..24 {
+            for key in 0..40 {
+                lines += offer(&repeats, floods, key, 2 * BURST);
+            }
+            for key in 0..5_000 {
+                lines += offer(&repeats, novelties, interval * 5_000 + key, 1);
+            }
+            lines += repeats.end_interval().len() as u32;
+            let state = repeats.0.lock();
+            assert!(
+                state
+                    .sites
+                    .values()
+                    .all(|site| site.len() <= MAX_CAUSES + 1)
+            );
+        }
+        assert!(lines < 16_000, "{lines}");
+    }
+}
