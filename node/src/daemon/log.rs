@@ -47,7 +47,7 @@ const FALLBACK_FILE: &str = "unwritten.log";
 /// The time between two summaries of one cause.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(5);
 
-static QUEUE: LazyLock<Queue> = LazyLock::new(|| Queue::new(|_| ()));
+static QUEUE: LazyLock<Queue> = LazyLock::new(|| Queue::new(roost_http::set_audit_log_full));
 static REPEATS: LazyLock<Repeats> = LazyLock::new(Repeats::default);
 
 /// The running log. Dropping it writes the last lines.
