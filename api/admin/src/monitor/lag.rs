@@ -1,0 +1,70 @@
+//! The document of `GET /messages/events/lag`.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// How far each consumer group is behind the end of the event stream.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ConsumerLag {
+    pub time: String,
+    pub consumer_groups: Vec<ConsumerGroupLag>,
+    /// Nodes that did not answer. The positions of the readers that they serve are missing.
+    pub unavailable_nodes: Vec<u64>,
+}
+
+/// The lag of one consumer group.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ConsumerGroupLag {
+    pub name: String,
+    /// Unread events of all partitions; null if the hub knows no position of the group.
+    pub events: Option<u64>,
+    /// The age of the oldest unread event, 0 if all are read; null if it is not known.
+    pub age_seconds: Option<f64>,
+    /// The partitions in which the hub knows a position of the group. The overview leaves them out.
+    pub partitions: Vec<PartitionLag>,
+}
+
+/// The lag of a consumer group in one partition.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PartitionLag {
+    pub partition: u16,
+    pub basis: LagBasis,
+    /// The first event that the group has not read and that is still kept.
+    pub next_sequence_number: u64,
+    /// Unread events.
+    pub events: u64,
+    /// The age of the oldest unread event, 0 if all are read; null if that event cannot be read now.
+    pub age_seconds: Option<f64>,
+    /// Events that expired after the group's checkpoint before it had read them.
+    pub expired_events: u64,
+    /// Attached readers.
+    pub readers: u32,
+    /// When the checkpoint was stored, or the reader left.
+    pub updated_time: Option<String>,
+}
+
+/// The source of a consumer group's position, in the order of precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum LagBasis {
+    /// The group's checkpoint in the hub.
+    Checkpoint,
+    /// What has been sent to the slowest attached reader.
+    Reader,
+    /// What had been sent to the reader that left last, within the last day.
+    Departed,
+}
+
+impl LagBasis {
+    /// The name in JSON and in metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            LagBasis::Checkpoint => "checkpoint",
+            LagBasis::Reader => "reader",
+            LagBasis::Departed => "departed",
+        }
+    }
+}
