@@ -1,0 +1,136 @@
+//! The dashboard's listener: the page, its sessions, and the hub's routes for a browser.
+//!
+//! ```text
+//! request ─ gate ─┬─ /, /ui/app.js, …   assets
+//!   same origin?  ├─ /ui/session        a signed token in, a cookie out
+//!                 └─ /ui/api/…          offered route? ─ cookie to token ─ dispatch ─ keys removed
+//! ```
+//!
+//! It has a port of its own because the port of devices asks every client for a certificate, and browsers pass that
+//! question on to their users. Cookies count on this listener only.
+
+mod api;
+mod assets;
+mod browser;
+mod config;
+mod keys;
+mod session;
+mod sign_in;
+
+use std::sync::Arc;
+
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::Method;
+use actix_web::middleware::{Next, from_fn};
+use actix_web::{HttpRequest, web};
+use roost_edge::{Edge, FileBudget};
+use rustls::ServerConfig;
+use tokio_util::sync::CancellationToken;
+
+pub use config::DashboardConfig;
+
+use crate::dispatch::dispatch;
+use crate::error::ApiError;
+use crate::observe::RouteLabel;
+use crate::respond::Answer;
+use crate::server::{Launch, launch};
+use crate::state::Shared;
+use crate::{HttpConfig, HttpState, ServerHandle, StartError};
+
+/// Open connections of the listener; further ones wait to be accepted. A browser opens up to six.
+const MAX_CONNECTIONS: usize = 256;
+
+/// The state of the listener.
+#[derive(Debug, Clone)]
+struct Dashboard {
+    node: Edge,
+    config: DashboardConfig,
+}
+
+/// Starts the dashboard's listener, unless `config` names no address. It serves until `shutdown` fires.
+///
+/// It presents the certificates of `tls` and asks for none, and takes its timeouts from `https`.
+///
+/// Errors: [`StartError`], before anything is served.
+pub fn serve_dashboard(
+    config: &DashboardConfig,
+    https: &HttpConfig,
+    tls: &Arc<ServerConfig>,
+    state: HttpState,
+    shutdown: CancellationToken,
+) -> Result<Option<ServerHandle>, StartError> {
+    if config.is_off() {
+        return Ok(None);
+    }
+    let dashboard = Arc::new(Dashboard {
+        node: state.edge.clone(),
+        config: config.clone(),
+    });
+    let shared = web::Data::new(Shared::new(state, https, shutdown.clone()));
+    let without_client_certificates = || {
+        let builder = ServerConfig::builder().with_no_client_auth();
+        Arc::new(builder.with_cert_resolver(Arc::clone(&tls.cert_resolver)))
+    };
+    let settings = Launch {
+        name: "dashboard",
+        listen: config.listen.clone(),
+        tls: config.tls.then(without_client_certificates),
+        config: HttpConfig {
+            workers: 1,
+            max_connections: MAX_CONNECTIONS,
+            proxies: Default::default(),
+            ..https.clone()
+        },
+        files: FileBudget::default(),
+        shutdown,
+    };
+    let handle = launch(settings, move |service| {
+        let dashboard = Arc::clone(&dashboard);
+        let gate = from_fn(move |request: ServiceRequest, next: Next<BoxBody>| {
+            gate(Arc::clone(&dashboard), request, next)
+        });
+        let all = web::scope("").default_service(web::to(dispatch));
+        service.app_data(shared.clone()).service(all.wrap(gate));
+    });
+    handle.map(Some)
+}
+
+/// Answers the dashboard's own paths, and passes on to `next` only what [`api::forward`] admits.
+async fn gate(
+    dashboard: Arc<Dashboard>,
+    request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> Result<ServiceResponse, actix_web::Error> {
+    let mut response = match browser::check_origin(request.method(), request.headers()) {
+        Err(error) => respond(request, Err(error)),
+        Ok(()) if api::is_call(request.path()) => api::forward(&dashboard, request, next).await?,
+        Ok(()) => {
+            let answer = answer_own_path(&dashboard, request.request());
+            respond(request, answer)
+        }
+    };
+    browser::protect(response.headers_mut());
+    Ok(response)
+}
+
+fn answer_own_path(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
+    if request.path() != sign_in::PATH {
+        RouteLabel::set(request, "/ui");
+        return assets::serve(request);
+    }
+    RouteLabel::set(request, sign_in::PATH);
+    match *request.method() {
+        Method::GET => sign_in::describe(dashboard, request),
+        Method::POST => sign_in::begin(dashboard, request),
+        Method::DELETE => Ok(sign_in::end(dashboard)),
+        _ => Err(ApiError::method_not_allowed("GET, POST, DELETE".to_owned())),
+    }
+}
+
+fn respond(request: ServiceRequest, answer: Answer) -> ServiceResponse {
+    match answer {
+        Ok(response) => request.into_response(response),
+        Err(error) => request.error_response(error),
+    }
+}

@@ -1,0 +1,216 @@
+//! `/ui/api/…`: those routes of the hub that the page uses, called with the session's rights.
+
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::Uri;
+use actix_web::http::header::{self, HeaderValue};
+use actix_web::middleware::Next;
+use actix_web::{HttpMessage as _, HttpRequest};
+use roost_model::Permissions;
+
+use super::session::{self, Scope, Session};
+use super::{Dashboard, browser, keys};
+use crate::audit::{self, Record};
+use crate::error::{ApiError, Code};
+use crate::observe::RouteLabel;
+use crate::route::{Access, Route};
+use crate::router;
+
+const PREFIX: &str = "/ui/api";
+
+/// The request header with which the page asks for an answer with its keys.
+const SHOW_KEYS_HEADER: &str = "roost-show-keys";
+
+/// The treatment of a route's successful answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Treatment {
+    Unchanged,
+    WithoutKeys,
+    Download,
+}
+
+/// Routes whose answers hold no secret, by method and template.
+const UNCHANGED: &[(&str, &str)] = &[
+    ("DELETE", "/devices/{id}"),
+    ("GET", "/devices/{id}/connection"),
+    ("GET", "/devices/{id}/modules/{mid}/connection"),
+    ("POST", "/devices/query"),
+    ("POST", "/devices/{id}/messages/devicebound"),
+    ("DELETE", "/devices/{id}/commands"),
+    ("GET", "/devices/{id}/messages/queue"),
+    ("GET", "/devices/{id}/messages/deadletters"),
+    ("DELETE", "/devices/{id}/messages/deadletters/{sequence}"),
+    (
+        "POST",
+        "/devices/{id}/messages/deadletters/{sequence}/resubmit",
+    ),
+    ("GET", "/twins/{id}"),
+    ("PATCH", "/twins/{id}"),
+    ("POST", "/twins/{id}/methods"),
+    ("GET", "/twins/{id}/modules/{mid}"),
+    ("PATCH", "/twins/{id}/modules/{mid}"),
+    ("POST", "/twins/{id}/modules/{mid}/methods"),
+    ("GET", "/jobs/v2/query"),
+    ("GET", "/jobs/v2/{id}"),
+    ("POST", "/jobs/v2/{id}/cancel"),
+    ("POST", "/jobs/v2/{id}/pause"),
+    ("POST", "/jobs/v2/{id}/resume"),
+    ("GET", "/configurations"),
+    ("GET", "/admin/routing"),
+    ("GET", "/admin/routing/health"),
+    ("GET", "/admin/routing/endpoints/{name}/deadLetters"),
+    ("POST", "/admin/routing/endpoints/{name}/deadLetters/resend"),
+    ("GET", "/admin/files"),
+    ("GET", "/admin/files-status"),
+    ("DELETE", "/admin/files/{path}"),
+    ("GET", "/admin/streams"),
+    ("DELETE", "/admin/streams/{stream}"),
+    ("GET", "/admin/cluster"),
+    ("GET", "/admin/hubs"),
+    ("GET", "/admin/addresses"),
+    ("GET", "/admin/certificates"),
+    ("GET", "/admin/hub/certificate"),
+    ("GET", "/devices/{id}/mqtt"),
+    ("GET", "/admin/profiles"),
+    ("GET", "/admin/provisioning"),
+    ("GET", "/admin/provisioning/registrations"),
+];
+
+/// Routes whose answers can hold keys.
+const WITH_KEYS: &[(&str, &str)] = &[
+    ("GET", "/devices"),
+    ("GET", "/devices/{id}"),
+    ("PUT", "/devices/{id}"),
+    ("GET", "/devices/{id}/modules"),
+    ("GET", "/devices/{id}/modules/{mid}"),
+    ("GET", "/admin/policies"),
+    ("GET", "/admin/policies/{name}"),
+    ("POST", "/enrollments/query"),
+    ("PUT", "/enrollments/{id}"),
+    ("POST", "/enrollments/{id}/attestationmechanism"),
+    ("POST", "/enrollmentGroups/query"),
+    ("PUT", "/enrollmentGroups/{id}"),
+    ("POST", "/enrollmentGroups/{id}/attestationmechanism"),
+];
+
+/// A call that may go on to its route.
+struct Admitted {
+    uri: Uri,
+    session: Session,
+    treatment: Treatment,
+    shows_keys: bool,
+}
+
+pub(super) fn is_call(path: &str) -> bool {
+    path.strip_prefix(PREFIX)
+        .is_some_and(|rest| rest.starts_with('/'))
+}
+
+/// Calls the route behind the prefix as if the session's token had come in `Authorization`.
+pub(super) async fn forward(
+    dashboard: &Dashboard,
+    mut request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> Result<ServiceResponse, actix_web::Error> {
+    let admitted = match admit(dashboard, request.request()) {
+        Ok(admitted) => admitted,
+        Err(error) => return Ok(request.error_response(error)),
+    };
+    let authorization = HeaderValue::from_str(&admitted.session.authorization());
+    let authorization = authorization.map_err(ApiError::internal)?;
+    let head = request.head_mut();
+    head.uri = admitted.uri;
+    head.headers.insert(header::AUTHORIZATION, authorization);
+    // The route was admitted for the method that was sent.
+    head.headers.remove("x-http-method-override");
+    let mut response = next.call(request).await?;
+    if !response.status().is_success() {
+        return Ok(response);
+    }
+    match admitted.treatment {
+        Treatment::WithoutKeys if admitted.shows_keys => {
+            record_shown_keys(response.request(), &admitted.session);
+        }
+        Treatment::WithoutKeys => response = keys::remove_from(response).await,
+        Treatment::Download => browser::force_download(response.headers_mut()),
+        Treatment::Unchanged => {}
+    }
+    Ok(response)
+}
+
+fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiError> {
+    let target = request.uri().path_and_query();
+    let target = target.and_then(|target| target.as_str().strip_prefix(PREFIX));
+    let uri = target.and_then(|target| target.parse::<Uri>().ok());
+    let uri = uri.ok_or_else(|| ApiError::invalid("the path cannot be read"))?;
+    let route = router::find(request.method(), uri.path())?.route;
+    RouteLabel::set(request, route.template);
+    let treatment = treatment(route).ok_or_else(|| {
+        let text = "the dashboard does not offer this operation: use the hub's HTTPS port";
+        ApiError::new(Code::NOT_FOUND, text)
+    })?;
+    let operator = match route.access {
+        Access::Operator => Session::of(dashboard, request, Scope::Cluster).filter(Result::is_ok),
+        _ => None,
+    };
+    let session = operator.or_else(|| Session::of(dashboard, request, Scope::Hub));
+    let session = session.ok_or_else(session::ended)??;
+    let shows_keys = request.headers().contains_key(SHOW_KEYS_HEADER);
+    if shows_keys
+        && !session
+            .principal
+            .permissions
+            .contains(Permissions::REGISTRY_WRITE)
+    {
+        let text = "showing keys needs a policy with RegistryWrite";
+        return Err(ApiError::new(Code::FORBIDDEN, text));
+    }
+    if shows_keys {
+        audit::check_room()?;
+    }
+    Ok(Admitted {
+        uri,
+        session,
+        treatment,
+        shows_keys,
+    })
+}
+
+/// `None` for a route that is not offered: a new route stays closed until someone has looked at its answer.
+fn treatment(route: &Route) -> Option<Treatment> {
+    match (route.method.as_str(), route.template) {
+        ("GET", "/admin/files/{path}") => Some(Treatment::Download),
+        line if WITH_KEYS.contains(&line) => Some(Treatment::WithoutKeys),
+        line if UNCHANGED.contains(&line) => Some(Treatment::Unchanged),
+        _ => None,
+    }
+}
+
+fn record_shown_keys(request: &HttpRequest, session: &Session) {
+    let record = Record::begin_action(request, "show keys", request.path());
+    Record::set_caller(request, Some(&session.principal), "");
+    attribute_to_hub(request, session);
+    record.answered(&crate::respond::nothing());
+}
+
+/// Names the session's hub in the request's log line and audit record.
+pub(super) fn attribute_to_hub(request: &HttpRequest, session: &Session) {
+    Record::set_hub(request, session.edge.hub_label());
+    request.extensions_mut().insert(session.edge.clone());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{UNCHANGED, WITH_KEYS};
+    use crate::route;
+
+    #[test]
+    fn every_offered_route_exists_and_checks_a_policy() {
+        for line in UNCHANGED.iter().chain(WITH_KEYS) {
+            let mut routes = route::all();
+            let route = routes.find(|route| (route.method.as_str(), route.template) == *line);
+            let is_guarded = route.is_some_and(|route| route.access.permissions().is_some());
+            assert!(is_guarded, "{line:?}");
+        }
+    }
+}
