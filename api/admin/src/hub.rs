@@ -89,6 +89,10 @@ impl fmt::Debug for CreatedHub {
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct Ceilings(pub BTreeMap<String, Ceiling>);
 
+/// New ceilings by the names of the settings; null removes one.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct CeilingChanges(pub BTreeMap<String, Option<Ceiling>>);
+
 /// The highest value of one setting, in the notation of that setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]

@@ -1,5 +1,7 @@
 //! The interface through which admin routes reach the node.
 
+mod status;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -7,35 +9,39 @@ use actix_web::web::Bytes;
 use futures::future::BoxFuture;
 use roost_cluster::{BackupPart, Hub};
 use roost_model::{HubName, NodeId, PartitionId};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::mpsc;
-use utoipa::ToSchema;
+
+pub use roost_admin::RestoredHub;
+pub(crate) use status::move_phase;
+pub use status::status_document;
 
 /// The node's side of the admin routes: status, membership, upgrade and backup.
 ///
-/// The documents are the node's own; this crate passes them on as they are.
+/// This crate passes the documents on as they are. Each method names the type of `roost_admin` that describes its
+/// document.
 pub trait Admin: Send + Sync {
     /// The same administration with `status`, `compare` and `backup` about another hub than the first.
     fn for_hub(&self, _hub: Hub) -> Option<Arc<dyn Admin>> {
         None
     }
 
-    /// The cluster as this node sees it: nodes, groups, leaders.
+    /// The cluster as this node sees it: a [`roost_admin::ClusterStatus`].
     fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>>;
 
     /// Checksums of all replicas of a partition, as of the same entry of its log. Each replica reads all its
-    /// rows for it, which takes a while.
+    /// rows for it, which takes a while. The document is a [`roost_admin::ReplicaChecksums`].
     fn compare(&self, partition: PartitionId) -> BoxFuture<'_, Result<Value, AdminError>>;
 
     /// Takes a node into the cluster that answers at the address; ready when the roster with it is durable on a
-    /// majority.
+    /// majority. The document is that of [`Admin::status`].
     fn join(&self, id: NodeId, address: String) -> BoxFuture<'_, Result<Value, AdminError>>;
 
     /// Takes a node out of the cluster; ready when the roster without it is durable on a majority.
     fn remove(&self, id: NodeId) -> BoxFuture<'_, Result<(), AdminError>>;
 
-    /// Finishes an upgrade once every node runs the new release; none can go back to the one before then.
+    /// Finishes an upgrade once every node runs the new release; none can go back to the one before then. The
+    /// document is a [`roost_admin::ClusterLevel`].
     fn upgrade(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
         Box::pin(async { Err(AdminError::Conflict("this node has no upgrades".to_owned())) })
     }
@@ -71,15 +77,6 @@ pub struct RestoreOptions {
     pub addresses: bool,
     /// Whether all its endpoints are paused.
     pub pause_routes: bool,
-}
-
-/// The answer to a restore.
-#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
-pub struct RestoredHub {
-    /// Its host name.
-    pub name: String,
-    /// What could not be restored, such as a floating IP that is in use.
-    pub warnings: Vec<String>,
 }
 
 /// Why a change of the cluster was not made.

@@ -1,17 +1,15 @@
 //! The JSON documents of the routes, one per file. Those of a single resource may be children of its module in
-//! [`route`](crate::route) instead.
+//! [`route`](crate::route) instead. Those of the admin routes are in `roost_admin`.
 //!
 //! Requests are read by [`json`](crate::json), which ignores unknown fields on IoT Hub's routes and refuses them on
 //! Roost's own; `extra_members` has the exceptions. Values that are used are checked strictly.
 
 mod authentication;
 mod authentication_request;
-mod authority;
 mod bulk_result;
 mod capabilities;
 mod checkpoint;
 mod checkpoint_request;
-mod cluster_key;
 pub(crate) mod configuration;
 mod connection;
 mod consumer_group;
@@ -25,17 +23,13 @@ mod export_line;
 mod extra_members;
 mod feedback;
 mod hub;
-mod hub_certificate;
 mod import_mode;
 mod import_report;
 mod import_request;
 mod import_twin;
-mod join_request;
 mod module;
 mod module_request;
-mod moves;
 mod new_hub;
-mod policy;
 mod policy_request;
 mod properties;
 mod purge;
@@ -51,12 +45,10 @@ mod waiting_message;
 pub(crate) use crate::error::ErrorBody;
 pub(crate) use authentication::AuthenticationDocument;
 pub(crate) use authentication_request::{AuthenticationRequest, Wanted};
-pub(crate) use authority::AuthorityDocument;
 pub(crate) use bulk_result::{BulkError, BulkResult, LineName};
 pub(crate) use capabilities::Capabilities;
 pub(crate) use checkpoint::CheckpointDocument;
 pub(crate) use checkpoint_request::CheckpointRequest;
-pub(crate) use cluster_key::ClusterKeyDocument;
 pub(crate) use connection::ConnectionDocument;
 pub(crate) use consumer_group::ConsumerGroupDocument;
 pub(crate) use device::DeviceDocument;
@@ -69,18 +61,14 @@ pub(crate) use export_line::{Contents, ExportLine};
 pub(crate) use extra_members::{ExtraMembers, extra_members};
 pub(crate) use feedback::FeedbackDocument;
 pub(crate) use hub::HubSchema;
-pub(crate) use hub_certificate::{HubCertificateDocument, HubCertificateRequest};
 pub(crate) use import_mode::ImportMode;
 pub(crate) use import_report::ImportReport;
 pub(crate) use import_request::ImportRequest;
 pub(crate) use import_twin::ImportProperties;
-pub(crate) use join_request::JoinRequest;
 pub(crate) use module::ModuleDocument;
 pub(crate) use module_request::ModuleRequest;
-pub(crate) use moves::{AddressMoveRequest, HubMoveRequest, node_set};
-pub(crate) use new_hub::{CreatedHubDocument, NewHubRequest};
-pub(crate) use policy::PolicyDocument;
-pub(crate) use policy_request::PolicyRequest;
+pub(crate) use new_hub::check_new_hub;
+pub(crate) use policy_request::check_policy;
 pub(crate) use properties::Properties;
 pub(crate) use purge::PurgeDocument;
 pub(crate) use query_request::QueryRequest;

@@ -113,7 +113,7 @@ pub(crate) fn extra_members(type_name: &str) -> &'static ExtraMembers {
             }],
             ..NOTHING
         },
-        "PolicyRequest" => &ExtraMembers {
+        "PolicyUpdate" => &ExtraMembers {
             passed_over: &["etag"],
             ..NOTHING
         },

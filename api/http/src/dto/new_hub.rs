@@ -1,81 +1,46 @@
-//! The documents of `POST /admin/hubs`.
+//! Checks the body of `POST /admin/hubs`.
 
-use std::collections::BTreeMap;
-
+use roost_admin::NewHub;
 use roost_cluster::{HubSettings, NewUnit};
 use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS, MAX_REPLICATION};
 use roost_model::{HubConfiguration, HubName, SharedAccessPolicy};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
-/// A hub that is to be created.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = NewHub)]
-pub(crate) struct NewHubRequest {
-    /// The host name in its connection strings.
-    #[schema(example = "b.example.com")]
-    name: Option<String>,
-    /// Further names and addresses that clients may write.
-    aliases: Option<Vec<String>>,
-    /// Fixed for the hub's life; 4 when absent.
-    #[schema(minimum = 1, maximum = 128)]
-    partitions: Option<i64>,
-    /// Replicas of each partition; as the first hub has when absent.
-    #[schema(minimum = 1, maximum = 7)]
-    replication: Option<i64>,
-    /// The nodes on which it is to live; any when absent.
-    pub(crate) nodes: Option<Vec<u64>>,
-}
-
-/// A hub that was created.
-#[derive(Serialize, ToSchema)]
-#[schema(as = CreatedHub)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct CreatedHubDocument {
-    pub(crate) name: String,
-    pub(crate) partitions: u16,
-    /// By the name of the policy.
-    pub(crate) connection_strings: BTreeMap<String, String>,
-}
-
-impl NewHubRequest {
-    /// Checks the request and fills in the defaults.
-    pub(crate) fn into_unit(
-        self,
-        default_replication: u8,
-        policies: Vec<SharedAccessPolicy>,
-    ) -> Result<NewUnit, ApiError> {
-        let name = self
-            .name
-            .ok_or_else(|| ApiError::missing("a hub needs a name"))?;
-        let mut configuration = HubConfiguration::new(host_name("name", &name)?);
-        for alias in self.aliases.unwrap_or_default() {
-            configuration.aliases.push(host_name("aliases", &alias)?);
-        }
-        configuration
-            .validate()
-            .map_err(|error| ApiError::invalid(error.to_string()))?;
-        let policies = policies
-            .into_iter()
-            .map(|policy| (policy.name.clone(), policy));
-        Ok(NewUnit {
-            partitions: count(
-                "partitions",
-                self.partitions,
-                DEFAULT_PARTITIONS,
-                MAX_PARTITIONS,
-            )?,
-            replication: count(
-                "replication",
-                self.replication,
-                default_replication,
-                MAX_REPLICATION,
-            )?,
-            settings: HubSettings::new(configuration, policies.collect()),
-        })
+/// Checks the request and fills in the defaults.
+pub(crate) fn check_new_hub(
+    request: NewHub,
+    default_replication: u8,
+    policies: Vec<SharedAccessPolicy>,
+) -> Result<NewUnit, ApiError> {
+    let name = request
+        .name
+        .ok_or_else(|| ApiError::missing("a hub needs a name"))?;
+    let mut configuration = HubConfiguration::new(host_name("name", &name)?);
+    for alias in request.aliases.unwrap_or_default() {
+        configuration.aliases.push(host_name("aliases", &alias)?);
     }
+    configuration
+        .validate()
+        .map_err(|error| ApiError::invalid(error.to_string()))?;
+    let policies = policies
+        .into_iter()
+        .map(|policy| (policy.name.clone(), policy));
+    Ok(NewUnit {
+        partitions: count(
+            "partitions",
+            request.partitions,
+            DEFAULT_PARTITIONS,
+            MAX_PARTITIONS,
+        )?,
+        replication: count(
+            "replication",
+            request.replication,
+            default_replication,
+            MAX_REPLICATION,
+        )?,
+        settings: HubSettings::new(configuration, policies.collect()),
+    })
 }
 
 fn host_name(member: &str, text: &str) -> Result<HubName, ApiError> {
@@ -101,7 +66,7 @@ mod tests {
     use crate::json;
 
     fn unit(text: &str) -> Result<NewUnit, ApiError> {
-        json::read::<NewHubRequest>("the body", text)?.into_unit(3, Vec::new())
+        check_new_hub(json::read("the body", text)?, 3, Vec::new())
     }
 
     #[test]

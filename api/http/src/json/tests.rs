@@ -1,11 +1,12 @@
+use roost_admin::{JoinNode, PolicyUpdate};
 use roost_model::ErrorCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::dto::{
-    CheckpointRequest, DeviceRequest, ImportRequest, JoinRequest, ModuleRequest, PolicyRequest,
-    QueryRequest, RegenerateKeysRequest, TwinRequest, extra_members,
+    CheckpointRequest, DeviceRequest, ImportRequest, ModuleRequest, QueryRequest,
+    RegenerateKeysRequest, TwinRequest, extra_members,
 };
 use crate::route::method::MethodRequest;
 
@@ -43,9 +44,9 @@ fn own_routes_refuse_an_unknown_field_by_its_path() {
         assert_eq!(told, expected);
     }
     for told in [
-        refusal::<PolicyRequest>(r#"{"right":"ServiceConnect"}"#),
+        refusal::<PolicyUpdate>(r#"{"right":"ServiceConnect"}"#),
         refusal::<CheckpointRequest>(r#"{"sequence_nr":1}"#),
-        refusal::<JoinRequest>(r#"{"id":1,"adress":"a:1"}"#),
+        refusal::<JoinNode>(r#"{"id":1,"adress":"a:1"}"#),
     ] {
         assert!(told.contains("did you mean"), "{told}");
     }
@@ -121,7 +122,7 @@ fn members_that_sdks_send_back_are_passed_over() {
         read::<T>("the body", &json).unwrap();
     }
     check::<ImportRequest>("ImportRequest");
-    check::<PolicyRequest>("PolicyRequest");
+    check::<PolicyUpdate>("PolicyUpdate");
     check::<CheckpointRequest>("CheckpointRequest");
 }
 

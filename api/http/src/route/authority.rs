@@ -2,12 +2,15 @@
 
 use actix_web::http::StatusCode;
 use actix_web::web::Bytes;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use roost_actors::client::{HubClient, HubError};
+use roost_admin::{CertificateAuthority as AuthorityDocument, RevocationList};
 use roost_model::{CertificateAuthority, Precondition};
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{AuthorityDocument, ErrorBody, RawBody};
+use crate::dto::{ErrorBody, RawBody};
 use crate::headers::if_match;
 use crate::respond::Answer;
 use crate::{offload, respond};
@@ -20,7 +23,7 @@ use crate::{offload, respond};
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
 pub(crate) async fn list(call: Call) -> Answer {
     let authorities = call.hub().authorities();
-    let documents: Vec<_> = authorities.iter().map(AuthorityDocument::from).collect();
+    let documents: Vec<_> = authorities.iter().map(describe).collect();
     respond::document(&documents)
 }
 
@@ -160,6 +163,30 @@ fn audit_details(authority: &CertificateAuthority) -> String {
 }
 
 fn authority_response(authority: &CertificateAuthority) -> Answer {
-    let document = AuthorityDocument::from(authority);
+    let document = describe(authority);
     respond::tagged(StatusCode::OK, &document.etag, &document)
+}
+
+fn describe(authority: &CertificateAuthority) -> AuthorityDocument {
+    let facts = &authority.facts;
+    let revoked = authority.revoked.as_ref();
+    AuthorityDocument {
+        name: authority.name.clone(),
+        is_verified: authority.verified,
+        verification_code: authority.verification_code.clone(),
+        subject: facts.subject.clone(),
+        issuer: facts.issuer.clone(),
+        serial_number: facts.serial.clone(),
+        not_before: facts.not_before.to_iso(),
+        expiry: facts.not_after.to_iso(),
+        certificate: STANDARD.encode(&authority.certificate),
+        revocation_list: revoked.map(|list| RevocationList {
+            entries: list.len(),
+            this_update: list.this_update.to_iso(),
+            next_update: list.next_update.map(|at| at.to_iso()),
+        }),
+        created: authority.created_at.to_iso(),
+        updated: authority.updated_at.to_iso(),
+        etag: authority.etag.to_string(),
+    }
 }

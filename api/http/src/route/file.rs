@@ -1,12 +1,8 @@
 //! `/admin/files`: back ends list, read, store and delete the hub's files.
 
-use std::collections::BTreeMap;
-
 use actix_web::http::StatusCode;
-use roost_model::HubName;
+use roost_admin::{File, FilePage};
 use roost_model::file::{FileName, StoredFile};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -18,53 +14,6 @@ use crate::respond::{self, Answer};
 
 /// The files of one page, by default and at most.
 const PAGE_FILES: u64 = 250;
-
-#[derive(Serialize, ToSchema)]
-#[schema(as = File)]
-#[serde(rename_all = "camelCase")]
-struct FileDocument {
-    name: String,
-    /// Where a policy reads it with the Blob protocol.
-    url: String,
-    size_in_bytes: u64,
-    etag: String,
-    last_modified: String,
-    /// The device that has uploaded it; null for a file of a back end.
-    device_id: Option<String>,
-    content_type: Option<String>,
-    /// In hex. Known for the files of back ends.
-    sha256: Option<String>,
-    /// The writer's headers `x-ms-meta-*`.
-    metadata: BTreeMap<String, String>,
-    /// Its copy in an object store, once the nodes no longer hold it.
-    object_url: Option<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct FilePage {
-    /// By name.
-    value: Vec<FileDocument>,
-    /// `after` for the next page; null after the last.
-    next: Option<String>,
-}
-
-impl FileDocument {
-    fn new(file: StoredFile, hub: &HubName) -> FileDocument {
-        let hex = |digest: [u8; 32]| digest.map(|byte| format!("{byte:02x}")).concat();
-        FileDocument {
-            name: file.name.to_string(),
-            url: file.name.url(hub),
-            size_in_bytes: file.content.size,
-            etag: file.etag.to_string(),
-            last_modified: file.modified_at.to_iso(),
-            device_id: file.device.map(|device| device.to_string()),
-            content_type: file.headers.content_type,
-            sha256: file.headers.sha256.map(hex),
-            metadata: file.headers.metadata,
-            object_url: file.object.map(|object| object.url),
-        }
-    }
-}
 
 /// Lists files by name. Roost's own.
 #[utoipa::path(get, path = "/admin/files", tag = "service", operation_id = "listFiles",
@@ -86,7 +35,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         next: files.get(most - 1).map(|last| last.name.to_string()),
         value: files
             .into_iter()
-            .map(|file| FileDocument::new(file, &call.edge().hub()))
+            .map(|file| File::new(file, &call.edge().hub()))
             .collect(),
     })
 }
@@ -116,13 +65,13 @@ pub(crate) async fn get(call: Call) -> Answer {
         ("Content-MD5" = Option<String>, Header, description = "The MD5 that the body must have, in base64")),
     request_body(content((RawBody = "application/octet-stream"))),
     responses(
-        (status = 201, body = FileDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 201, body = File), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The hub has no room", body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let mut body = LongBody::take(&mut call)?;
     let file = match Box::pin(store(&call, &mut body)).await {
-        Ok(file) => FileDocument::new(file, &call.edge().hub()),
+        Ok(file) => File::new(file, &call.edge().hub()),
         Err(failure) => {
             body.discard().await;
             return Err(failure.into());

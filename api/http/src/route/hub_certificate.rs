@@ -1,10 +1,11 @@
 //! `/admin/hub/certificate`: the server certificate that clients see when they dial the hub's name.
 
-use roost_cluster::HubCertificate;
+use roost_admin::{HubCertificate, NewHubCertificate};
+use roost_edge::CertificateSummary;
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{ErrorBody, HubCertificateDocument, HubCertificateRequest};
+use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
 
@@ -12,7 +13,7 @@ use crate::respond::{self, Answer};
 #[utoipa::path(get, path = "/admin/hub/certificate", tag = "admin",
     operation_id = "getHubCertificate",
     responses(
-        (status = 200, body = HubCertificateDocument), (status = 400, body = ErrorBody),
+        (status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
     let text = "the hub has no certificate of its own: clients see the node's";
@@ -20,7 +21,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         .edge()
         .certificate()
         .ok_or_else(|| ApiError::new(Code::NOT_FOUND, text))?;
-    respond::document(&HubCertificateDocument::from(summary))
+    respond::document(&describe(summary))
 }
 
 /// Sets the hub's own server certificate. Roost's own.
@@ -28,19 +29,19 @@ pub(crate) async fn get(call: Call) -> Answer {
 /// New handshakes see it if their server name (SNI) is the hub's name, or an alias that the node's certificate does not
 /// cover. It must be valid now and for one of these; with its key it has at most 32 KiB.
 #[utoipa::path(put, path = "/admin/hub/certificate", tag = "admin",
-    operation_id = "putHubCertificate", request_body = HubCertificateRequest,
+    operation_id = "putHubCertificate", request_body = NewHubCertificate,
     responses(
-        (status = 200, body = HubCertificateDocument), (status = 400, body = ErrorBody),
+        (status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn put(mut call: Call) -> Answer {
-    let request: HubCertificateRequest = call.json().await?;
+    let request: NewHubCertificate = call.json().await?;
     let (Some(chain_pem), Some(key_pem)) = (request.certificate, request.key) else {
         return Err(ApiError::missing(
             "the body needs certificate and key, both as PEM",
         ));
     };
-    let certificate = HubCertificate { chain_pem, key_pem };
+    let certificate = roost_cluster::HubCertificate { chain_pem, key_pem };
     let summary = call.edge().check_certificate(&certificate)?;
     let details = format!(
         "not_after={}; names={}",
@@ -49,7 +50,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     );
     Record::set_details(&call.request, &details);
     store_certificate(&call, Some(certificate)).await?;
-    respond::document(&HubCertificateDocument::from(summary))
+    respond::document(&describe(summary))
 }
 
 /// Removes the hub's own server certificate, if it has one; new handshakes see the node's. Roost's own.
@@ -65,10 +66,17 @@ pub(crate) async fn delete(call: Call) -> Answer {
 
 async fn store_certificate(
     call: &Call,
-    certificate: Option<HubCertificate>,
+    certificate: Option<roost_cluster::HubCertificate>,
 ) -> Result<(), ApiError> {
     let hub = call.edge().unit().id();
     let stored = call
         .on_cluster(|cluster| async move { cluster.set_hub_certificate(hub, certificate).await });
     Ok(stored.await??)
+}
+
+fn describe(summary: CertificateSummary) -> HubCertificate {
+    HubCertificate {
+        names: summary.names,
+        not_after: summary.not_after.to_string(),
+    }
 }

@@ -2,11 +2,12 @@
 
 use actix_web::http::StatusCode;
 use roost_actors::client::PolicyDraft;
+use roost_admin::{Policy, PolicyUpdate};
 use roost_model::{KeySlot, Precondition, SharedAccessPolicy};
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{ErrorBody, PolicyDocument, PolicyRequest};
+use crate::dto::{ErrorBody, check_policy};
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
 use crate::respond::{self, Answer};
@@ -14,11 +15,11 @@ use crate::respond::{self, Answer};
 /// Lists the shared access policies, without their keys. Roost's own.
 #[utoipa::path(get, path = "/admin/policies", tag = "admin", operation_id = "listPolicies",
     responses(
-        (status = 200, body = Vec<PolicyDocument>),
+        (status = 200, body = Vec<Policy>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
 pub(crate) async fn list(call: Call) -> Answer {
     let policies = call.hub().policies();
-    let documents: Vec<_> = policies.iter().map(PolicyDocument::without_keys).collect();
+    let documents: Vec<_> = policies.iter().map(Policy::without_keys).collect();
     respond::document(&documents)
 }
 
@@ -26,7 +27,7 @@ pub(crate) async fn list(call: Call) -> Answer {
 #[utoipa::path(get, path = "/admin/policies/{name}", tag = "admin", operation_id = "getPolicy",
     params(("name" = String, Path, description = "Name of the policy, case-sensitive")),
     responses(
-        (status = 200, body = PolicyDocument, headers(("ETag" = String))),
+        (status = 200, body = Policy, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
@@ -40,23 +41,23 @@ pub(crate) async fn get(call: Call) -> Answer {
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
         ("If-Match" = Option<String>, Header,
             description = "`*`: change what is there. A tag: change that version")),
-    request_body = PolicyRequest,
+    request_body = PolicyUpdate,
     responses(
-        (status = 200, description = "Changed", body = PolicyDocument, headers(("ETag" = String))),
-        (status = 201, description = "Created", body = PolicyDocument, headers(("ETag" = String))),
+        (status = 200, description = "Changed", body = Policy, headers(("ETag" = String))),
+        (status = 201, description = "Created", body = Policy, headers(("ETag" = String))),
         (status = 400, description = "Not a policy, more policies than there may be, or nobody could \
             change policies any more", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
-    let request: PolicyRequest = call.json().await?;
+    let request: PolicyUpdate = call.json().await?;
     let name = call.params.get("name");
     let status = match call.hub().policy(name) {
         Some(_) => StatusCode::OK,
         None => StatusCode::CREATED,
     };
-    let draft = request.check(name)?;
+    let draft = check_policy(request, name)?;
     Record::set_details(&call.request, &audit_details(&draft));
     policy_response(status, &call.hub().put_policy(draft, precondition).await?)
 }
@@ -87,7 +88,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         ("key" = String, Path, description = "`primary` or `secondary`"),
         ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
     responses(
-        (status = 200, body = PolicyDocument, headers(("ETag" = String))),
+        (status = 200, body = Policy, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
@@ -124,6 +125,6 @@ fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
 }
 
 fn policy_response(status: StatusCode, policy: &SharedAccessPolicy) -> Answer {
-    let document = PolicyDocument::from(policy);
+    let document = Policy::with_keys(policy);
     respond::tagged(status, &document.etag, &document)
 }

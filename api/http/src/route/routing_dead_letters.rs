@@ -1,24 +1,14 @@
 //! `/admin/routing/endpoints/{name}/…`: the events that an endpoint has not taken, and what its owner does about them.
 
+use roost_admin::EndpointDeadLetters;
 use roost_model::{PartitionId, SequenceNumber};
-use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::routing_health::SetAsideDocument;
+use super::routing_health::dead_letter;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
-
-#[derive(Default, Serialize, ToSchema)]
-#[schema(as = EndpointDeadLetters)]
-struct DeadLetterPage {
-    /// Up to 500, by partition and sequence number.
-    value: Vec<SetAsideDocument>,
-    /// `from` for the next page; null after the last.
-    next: Option<String>,
-}
 
 /// Dead-letters an event that waits for an endpoint, which then goes on with the next one. Roost's own.
 #[utoipa::path(post, path = "/admin/routing/endpoints/{name}/skip", tag = "admin", operation_id = "skipRoutedEvent",
@@ -43,7 +33,7 @@ pub(crate) async fn skip(call: Call) -> Answer {
     params(("name" = String, Path, description = "The endpoint"),
         ("from" = Option<String>, Query, description = "`next` of the page before")),
     responses(
-        (status = 200, body = DeadLetterPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = EndpointDeadLetters), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn list(call: Call) -> Answer {
     let from = event(&call, "from")?.unwrap_or((PartitionId(0), SequenceNumber::FIRST));
@@ -52,15 +42,15 @@ pub(crate) async fn list(call: Call) -> Answer {
         .routed_dead_letters(call.params.get("name"), from)
         .await?
     else {
-        return respond::document(&DeadLetterPage::default());
+        return respond::document(&EndpointDeadLetters::default());
     };
-    respond::document(&DeadLetterPage {
+    respond::document(&EndpointDeadLetters {
         next: page
             .last()
             .map(|last| format!("{partition}-{}", last.sequence.next())),
         value: page
             .into_iter()
-            .map(|letter| SetAsideDocument::new(partition.get().into(), letter))
+            .map(|letter| dead_letter(partition.get().into(), letter))
             .collect(),
     })
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use actix_web::HttpResponse;
 use roost_actors::StreamCall;
+use roost_admin::DeviceStream;
 use roost_model::Identity;
 use roost_model::device_stream::{MULTIPLEX_PARAMETER, StreamId};
 use roost_model::limits::{MAX_STREAM_NAME_CHARS, STREAM_HANDSHAKE_SECONDS};
-use utoipa::ToSchema;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -21,29 +21,6 @@ const RESPONSE_TIMEOUT_HEADER: &str = "iothub-streaming-response-timeout-in-seco
 const ACCEPTED_HEADER: &str = "iothub-streaming-is-accepted";
 /// As for direct methods.
 const MAX_TIMEOUT_SECONDS: u64 = 300;
-
-/// A device stream of which at least one end is connected.
-#[derive(ToSchema)]
-#[schema(as = DeviceStream, rename_all = "camelCase")]
-#[expect(
-    dead_code,
-    reason = "describes the document that roost_model's StreamSummary writes"
-)]
-pub(crate) struct StreamSchema {
-    id: String,
-    /// The device, or `device/module`.
-    target: String,
-    name: String,
-    /// The policy that signed the request.
-    policy: String,
-    /// The address of the service's WebSocket, once that is open.
-    service_peer: Option<String>,
-    /// The address of the device's WebSocket, once that is open.
-    device_peer: Option<String>,
-    requested_at: String,
-    bytes_to_device: u64,
-    bytes_from_device: u64,
-}
 
 /// Asks a device for a stream and waits for its answer.
 #[utoipa::path(post, path = "/twins/{id}/streams/{name}", tag = "service",
@@ -91,10 +68,11 @@ pub(crate) async fn request_module(call: Call) -> Answer {
 /// Lists the hub's open streams, the oldest first. Roost's own.
 #[utoipa::path(get, path = "/admin/streams", tag = "service", operation_id = "listStreams",
     responses(
-        (status = 200, body = Vec<StreamSchema>), (status = 400, body = ErrorBody),
+        (status = 200, body = Vec<DeviceStream>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody)))]
 pub(crate) async fn list(call: Call) -> Answer {
-    respond::document(&call.hub().list_streams().await)
+    let streams = call.hub().list_streams().await.into_iter();
+    respond::document(&Vec::from_iter(streams.map(DeviceStream::from)))
 }
 
 /// Closes both ends of a stream. Roost's own.

@@ -2,25 +2,31 @@
 
 use std::net::IpAddr;
 
+use roost_admin::{AddressMove, AddressStatus};
 use roost_model::NodeId;
 
 use super::hubs::select_hub_of_path;
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{AddressMoveRequest, ErrorBody};
+use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Lists the addresses of all hubs. Roost's own.
-///
-/// Each has `address`, `hub`, `node`, `held`, and `problem`, which is null when nothing is wrong.
 #[utoipa::path(get, path = "/admin/addresses", tag = "admin", operation_id = "listAddresses",
     responses(
-        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody),
+        (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn list(call: Call) -> Answer {
     let addresses = call.on_cluster(|cluster| async move { cluster.addresses().await });
-    respond::document(&addresses.await?)
+    let addresses = addresses.await?.into_iter().map(|status| AddressStatus {
+        address: status.address,
+        hub: status.hub,
+        node: status.node,
+        held: status.held,
+        problem: status.problem,
+    });
+    respond::document(&Vec::from_iter(addresses))
 }
 
 /// Gives a hub an address; answers with all addresses once a node holds it. Roost's own.
@@ -30,7 +36,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
     responses(
-        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn add(mut call: Call) -> Answer {
     let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
@@ -64,13 +70,13 @@ pub(crate) async fn remove(mut call: Call) -> Answer {
 #[utoipa::path(post, path = "/admin/hubs/{name}/addresses/{ip}/move", tag = "admin", operation_id = "moveAddress",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
-    request_body = AddressMoveRequest,
+    request_body = AddressMove,
     responses(
-        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn relocate(mut call: Call) -> Answer {
     let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
-    let to = call.json::<AddressMoveRequest>().await?.to.map(NodeId);
+    let to = call.json::<AddressMove>().await?.to.map(NodeId);
     if let Some(to) = to {
         Record::set_details(&call.request, &format!("to={to}"));
     }
@@ -82,7 +88,7 @@ pub(crate) async fn relocate(mut call: Call) -> Answer {
 /// Spreads the addresses evenly over the nodes of their hubs; answers with all addresses. Roost's own.
 #[utoipa::path(post, path = "/admin/addresses/spread", tag = "admin", operation_id = "spreadAddresses",
     responses(
-        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn spread(call: Call) -> Answer {
     call.on_cluster(|cluster| async move { cluster.spread_addresses().await })

@@ -1,12 +1,13 @@
 //! `/admin/cluster`: status, membership, upgrade and the cluster key.
 
+use roost_admin::{ClusterKey, ClusterLevel, ClusterStatus, JoinNode, ReplicaChecksums};
 use roost_cluster::new_cluster_key;
 use roost_model::NodeId;
 
 use crate::audit::Record;
 use crate::call::Call;
 use crate::credentials::connection_string;
-use crate::dto::{ClusterKeyDocument, ErrorBody, JoinRequest};
+use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
@@ -20,7 +21,7 @@ const MAX_ADDRESS_CHARS: usize = 259;
 #[utoipa::path(get, path = "/admin/cluster", tag = "admin", operation_id = "getCluster",
     params(("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
-        (status = 200, body = Object),
+        (status = 200, body = ClusterStatus),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn status(mut call: Call) -> Answer {
@@ -38,7 +39,7 @@ pub(crate) async fn status(mut call: Call) -> Answer {
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody),
+        (status = 200, body = ReplicaChecksums), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn compare(mut call: Call) -> Answer {
@@ -51,13 +52,13 @@ pub(crate) async fn compare(mut call: Call) -> Answer {
 ///
 /// Refused with 409 when the node does not answer at the address.
 #[utoipa::path(post, path = "/admin/cluster/nodes", tag = "admin", operation_id = "joinNode",
-    request_body = JoinRequest,
+    request_body = JoinNode,
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody),
+        (status = 200, body = ClusterStatus), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn join(mut call: Call) -> Answer {
-    let request: JoinRequest = call.json().await?;
+    let request: JoinNode = call.json().await?;
     let (Some(id), Some(address)) = (request.id, request.address) else {
         return Err(ApiError::missing("a node has an id and an address"));
     };
@@ -92,7 +93,7 @@ pub(crate) async fn remove(call: Call) -> Answer {
 #[utoipa::path(post, path = "/admin/cluster/upgrade", tag = "admin",
     operation_id = "finishUpgrade",
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody),
+        (status = 200, body = ClusterLevel), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn upgrade(call: Call) -> Answer {
@@ -104,7 +105,7 @@ pub(crate) async fn upgrade(call: Call) -> Answer {
 /// From then on `/admin/cluster`, `/admin/hubs` and `/admin/addresses` accept only this key. It is shown once.
 #[utoipa::path(post, path = "/admin/cluster/key", tag = "admin", operation_id = "replaceClusterKey",
     responses(
-        (status = 200, body = ClusterKeyDocument), (status = 400, body = ErrorBody),
+        (status = 200, body = ClusterKey), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn replace_key(call: Call) -> Answer {
@@ -112,7 +113,7 @@ pub(crate) async fn replace_key(call: Call) -> Answer {
     let connection_string = connection_string(&call.edge().hub(), &key);
     call.on_cluster(|cluster| async move { cluster.set_cluster_key(key).await })
         .await??;
-    respond::document(&ClusterKeyDocument { connection_string })
+    respond::document(&ClusterKey { connection_string })
 }
 
 fn select_queried_hub(call: &mut Call) -> Result<(), ApiError> {

@@ -1,12 +1,14 @@
 //! `/admin/hubs/{name}/move`: the operator moves a hub to other nodes.
 
 use actix_web::http::StatusCode;
+use roost_admin::{AcceptedMove, HubMove, MoveProgress};
 use roost_cluster::{DEFAULT_MOVE_RATE, HubAdminError, MetaRejection};
 
-use super::hubs::select_hub_of_path;
+use super::hubs::{node_set, select_hub_of_path};
+use crate::admin::move_phase;
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{ErrorBody, HubMoveRequest, node_set};
+use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
@@ -15,11 +17,11 @@ const LEAST_RATE: u64 = 64 << 10;
 
 /// Tells how far a hub's move is. Roost's own.
 ///
-/// `phase` is `copying`, `switching` or `addresses`; `waitingFor` names what holds it up. 404 when the hub is not moving.
+/// 404 when the hub is not moving.
 #[utoipa::path(get, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "getHubMove",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = MoveProgress), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn get(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
@@ -27,7 +29,16 @@ pub(crate) async fn get(mut call: Call) -> Answer {
     let progress = progress
         .await?
         .ok_or(HubAdminError::Rejected(MetaRejection::NotMoving))?;
-    respond::document(&progress)
+    respond::document(&MoveProgress {
+        to: progress.to,
+        phase: move_phase(progress.phase),
+        rate: progress.rate,
+        partitions: progress.partitions,
+        partitions_done: progress.partitions_done,
+        bytes: progress.bytes,
+        bytes_done: progress.bytes_done,
+        waiting_for: progress.waiting_for,
+    })
 }
 
 /// Begins to move a hub with its addresses to other nodes, while it serves. Roost's own.
@@ -37,13 +48,13 @@ pub(crate) async fn get(mut call: Call) -> Answer {
 /// already is only confined to them.
 #[utoipa::path(post, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "moveHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
-    request_body = HubMoveRequest,
+    request_body = HubMove,
     responses(
-        (status = 202, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 202, body = AcceptedMove), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn begin(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
-    let request: HubMoveRequest = call.json().await?;
+    let request: HubMove = call.json().await?;
     if request.to.is_none() {
         return Err(ApiError::missing(
             "a move needs `to`, the list of the hub's future nodes",
@@ -73,10 +84,7 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
         }
     })
     .await??;
-    respond::with_status(
-        StatusCode::ACCEPTED,
-        &serde_json::json!({ "to": nodes, "rate": rate }),
-    )
+    respond::with_status(StatusCode::ACCEPTED, &AcceptedMove { rate, to: nodes })
 }
 
 /// Gives a move up; the new nodes drop what they have. Roost's own.

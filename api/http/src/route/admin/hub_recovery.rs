@@ -6,12 +6,11 @@ use std::time::Duration;
 use actix_web::http::StatusCode;
 use actix_web::web::{Bytes, Payload};
 use futures::StreamExt as _;
-use roost_cluster::recovery::HubRescue;
+use roost_admin::{HubRescue, RescuePlan, RescuedPartition};
+use roost_cluster::recovery;
 use roost_model::{HubName, NodeId};
-use serde::Deserialize;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use utoipa::ToSchema;
 
 use super::hubs::select_hub_of_path;
 use crate::admin::{RestoreOptions, RestoredHub};
@@ -27,18 +26,6 @@ use crate::respond::{self, Answer};
 const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Chunks of the body that are read ahead of the disk.
 const READ_AHEAD: usize = 16;
-
-/// What a rescue gives up.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = HubRescue)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct RescueRequest {
-    /// The nodes whose data is gone for good, exactly as the plan lists them. They are retired.
-    #[schema(required, example = json!([11, 12]))]
-    lost: Option<Vec<u64>>,
-    /// The partitions that go on although no complete replica has survived.
-    accept_loss: Option<Vec<u16>>,
-}
 
 /// Adds a hub to the cluster from the bytes of its backup, which must not be encrypted. Roost's own.
 ///
@@ -97,17 +84,17 @@ fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
 
 /// Tells what a rescue of the hub would do, and changes nothing. Roost's own.
 ///
-/// `lost` lists the nodes that it would retire, `partitions` those without a quorum (`id`, `node`, `lastEntry`,
-/// `isComplete`), and `otherHubs` the hubs that need a rescue, too. Refused with 409 if the hub has its quorum.
+/// Refused with 409 if the hub has its quorum.
 #[utoipa::path(get, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "planHubRescue",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
-    let plan = call.on_cluster(|cluster| async move { HubRescue::plan(&cluster, unit).await });
-    respond::document(&plan.await??)
+    let plan =
+        call.on_cluster(|cluster| async move { recovery::HubRescue::plan(&cluster, unit).await });
+    respond::document(&describe(plan.await??))
 }
 
 /// Retires the lost nodes, and lets each partition without a quorum go on from its best replica. Roost's own.
@@ -115,13 +102,13 @@ pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
 /// Writes that only the lost nodes had are given up. Refused with 409 unless the body names what the plan lists.
 #[utoipa::path(post, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "rescueHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
-    request_body = RescueRequest,
+    request_body = HubRescue,
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn rescue(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
-    let request: RescueRequest = call.json().await?;
+    let request: HubRescue = call.json().await?;
     let missing =
         || ApiError::missing("a rescue needs `lost`, the list of the nodes that are gone for good");
     let lost = BTreeSet::from_iter(request.lost.ok_or_else(missing)?);
@@ -130,9 +117,22 @@ pub(crate) async fn rescue(mut call: Call) -> Answer {
         &call.request,
         &format!("lost={lost:?}; acceptLoss={accepted:?}"),
     );
-    let done =
-        call.on_cluster(
-            |cluster| async move { HubRescue::run(&cluster, unit, &lost, &accepted).await },
-        );
-    respond::document(&done.await??)
+    let done = call.on_cluster(|cluster| async move {
+        recovery::HubRescue::run(&cluster, unit, &lost, &accepted).await
+    });
+    respond::document(&describe(done.await??))
+}
+
+fn describe(rescue: recovery::HubRescue) -> RescuePlan {
+    let partitions = rescue.partitions.into_iter().map(|one| RescuedPartition {
+        id: one.id,
+        node: one.node,
+        last_entry: one.last_entry,
+        is_complete: one.is_complete,
+    });
+    RescuePlan {
+        lost: rescue.lost.into_iter().collect(),
+        partitions: partitions.collect(),
+        other_hubs: rescue.other_hubs.into_iter().collect(),
+    }
 }

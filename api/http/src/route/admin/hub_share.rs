@@ -1,5 +1,6 @@
 //! The operator's say over a hub's share of the cluster: the names that it holds, and the ceilings of its settings.
 
+use roost_admin::{CeilingChanges, Ceilings};
 use roost_model::{HubName, Precondition};
 use serde_json::{Map, Value, json};
 
@@ -14,19 +15,19 @@ use crate::respond::{self, Answer};
 #[utoipa::path(get, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "getHubCeilings",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = Ceilings), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn get_ceilings(mut call: Call) -> Answer {
     select_hub_of_path(&mut call)?;
-    respond::document(&call.hub().ceilings()?.to_json())
+    ceilings_response(call.hub().ceilings()?.to_json())
 }
 
 /// Sets ceilings, and lowers the hub's settings that are above them; `null` removes one. Roost's own.
 #[utoipa::path(patch, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "setHubCeilings",
     params(("name" = String, Path, description = "Name or alias of the hub")),
-    request_body(content = Object, example = json!({"retention.partition_size": "20 GiB", "limits.max_identities": 10000})),
+    request_body(content = CeilingChanges, example = json!({"retention.partition_size": "20 GiB", "limits.max_identities": 10000})),
     responses(
-        (status = 200, body = Object), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = Ceilings), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn set_ceilings(mut call: Call) -> Answer {
     select_hub_of_path(&mut call)?;
@@ -35,7 +36,12 @@ pub(crate) async fn set_ceilings(mut call: Call) -> Answer {
         .iter()
         .map(|(setting, value)| format!("{setting}={value}"));
     Record::set_details(&call.request, &Vec::from_iter(details).join("; "));
-    respond::document(&call.hub().set_ceilings(&changes).await?.to_json())
+    ceilings_response(call.hub().set_ceilings(&changes).await?.to_json())
+}
+
+fn ceilings_response(ceilings: Map<String, Value>) -> Answer {
+    let ceilings = serde_json::from_value::<Ceilings>(ceilings.into());
+    respond::document(&ceilings.map_err(ApiError::internal)?)
 }
 
 /// Takes an alias from a hub, so that another one can have the name. Roost's own.

@@ -1,41 +1,42 @@
 //! `/admin/hubs`: the operator lists, creates and deletes hubs.
 
-use actix_web::http::StatusCode;
-use roost_model::UnitId;
+use std::collections::BTreeSet;
 
+use actix_web::http::StatusCode;
+use roost_admin::{CreatedHub, HubStatus, NewHub};
+use roost_model::{NodeId, UnitId};
+
+use crate::admin::status_document;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::credentials::{connection_string, new_policies};
-use crate::dto::{CreatedHubDocument, ErrorBody, NewHubRequest, node_set};
+use crate::dto::{ErrorBody, check_new_hub};
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Lists the hubs of the cluster. Roost's own.
-///
-/// Each has `id`, `name`, `aliases`, `partitions`, `replication`, `nodes`, `led` (the number of its partitions that have
-/// a leader), `home` (the nodes to which it is confined), `addresses` and `moving`.
 #[utoipa::path(get, path = "/admin/hubs", tag = "admin", operation_id = "listHubs",
     responses(
-        (status = 200, body = Vec<Object>), (status = 400, body = ErrorBody),
+        (status = 200, body = Vec<HubStatus>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn list(call: Call) -> Answer {
     let survey = call.on_cluster(|cluster| async move { cluster.first_hub().survey().await });
-    respond::document(&survey.await?.hubs)
+    respond::document(&status_document(survey.await?).hubs)
 }
 
 /// Creates a hub with the default policies and settings. Roost's own.
 ///
 /// Refused with 409 if another hub has the name or an alias, and until the cluster key exists.
 #[utoipa::path(post, path = "/admin/hubs", tag = "admin", operation_id = "createHub",
-    request_body = NewHubRequest,
+    request_body = NewHub,
     responses(
-        (status = 201, body = CreatedHubDocument), (status = 400, body = ErrorBody),
+        (status = 201, body = CreatedHub), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody)))]
 pub(crate) async fn create(mut call: Call) -> Answer {
-    let mut request: NewHubRequest = call.json().await?;
+    let mut request: NewHub = call.json().await?;
     let home = node_set(request.nodes.take());
-    let unit = request.into_unit(first_replication(&call)?, new_policies()?)?;
+    let unit = check_new_hub(request, first_replication(&call)?, new_policies()?)?;
     let name = &unit.settings.configuration.name;
     Record::set_subject(&call.request, name.as_str());
     Record::set_hub(&call.request, name.as_str());
@@ -45,7 +46,7 @@ pub(crate) async fn create(mut call: Call) -> Answer {
     );
     Record::set_details(&call.request, &details);
     let policies = unit.settings.policies.values();
-    let created = CreatedHubDocument {
+    let created = CreatedHub {
         name: name.to_string(),
         partitions: unit.partitions,
         connection_strings: policies
@@ -89,6 +90,10 @@ pub(super) fn select_hub_of_path(call: &mut Call) -> Result<UnitId, ApiError> {
     call.select_hub(&given)?;
     Record::set_hub(&call.request, call.edge().hub().as_str());
     Ok(call.edge().unit().id())
+}
+
+pub(super) fn node_set(ids: Option<Vec<u64>>) -> BTreeSet<NodeId> {
+    ids.into_iter().flatten().map(NodeId).collect()
 }
 
 fn first_replication(call: &Call) -> Result<u8, ApiError> {
