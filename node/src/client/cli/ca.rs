@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use serde_json::Value;
+use roost_admin::CertificateAuthority;
 
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::files;
 use crate::output::{Paint, Table, pretty_json, say, tell};
 
@@ -109,8 +109,7 @@ impl CaArgs {
             CaCommand::Crl(args) => {
                 let path = ["admin", "certificates", &args.name, "crl"];
                 let authority = upload(&args.target, Method::PUT, &path, &args.list).await?;
-                let entries = authority.pointer("/revocationList/entries");
-                let entries = entries.and_then(Value::as_u64).unwrap_or_default();
+                let entries = authority.revocation_list.map_or(0, |list| list.entries);
                 say!("{} {} entries", Paint::stdout().good("in force:"), entries);
                 Ok(())
             }
@@ -130,7 +129,7 @@ impl ListArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let answer = client.get(&["admin", "certificates"], &[]).await?;
-        let authorities: Vec<Value> = answer.json().await?;
+        let authorities: Received<Vec<CertificateAuthority>> = answer.json().await?;
         if self.json {
             say!("{}", pretty_json(&authorities)?);
             return Ok(());
@@ -140,21 +139,14 @@ impl ListArgs {
             return Ok(());
         }
         let mut table = Table::new(["authority", "verified", "subject", "expires", "revoked"]);
-        for authority in &authorities {
-            let text = |member| {
-                authority
-                    .get(member)
-                    .and_then(Value::as_str)
-                    .unwrap_or_default()
-            };
-            let verified = authority.get("isVerified").and_then(Value::as_bool) == Some(true);
-            let revoked = authority.pointer("/revocationList/entries");
+        for authority in authorities.iter() {
+            let revoked = authority.revocation_list.as_ref();
             table.row([
-                text("name").to_owned(),
-                if verified { "yes" } else { "no" }.to_owned(),
-                text("subject").to_owned(),
-                text("expiry").chars().take(10).collect(),
-                revoked.map_or_else(|| "-".to_owned(), Value::to_string),
+                authority.name.clone(),
+                if authority.is_verified { "yes" } else { "no" }.to_owned(),
+                authority.subject.clone(),
+                authority.expiry.chars().take(10).collect(),
+                revoked.map_or_else(|| "-".to_owned(), |list| list.entries.to_string()),
             ]);
         }
         tell!("{table}");
@@ -168,7 +160,7 @@ async fn upload(
     method: Method,
     path: &[&str],
     file: &Path,
-) -> anyhow::Result<Value> {
+) -> anyhow::Result<CertificateAuthority> {
     let bytes = files::read_bytes(file)?;
     let client = ServiceClient::new(&target.resolve()?)?;
     Ok(client.send_bytes(method, path, bytes).await?.json().await?)

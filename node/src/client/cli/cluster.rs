@@ -6,7 +6,7 @@ mod verify;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use serde::Deserialize;
+use roost_admin::{ClusterLevel, JoinNode};
 use serde_json::json;
 
 use crate::client::service::{ServiceClient, TargetArgs};
@@ -82,11 +82,6 @@ struct UpgradeArgs {
     target: TargetArgs,
 }
 
-#[derive(Debug, Deserialize)]
-struct Raised {
-    level: u8,
-}
-
 impl ClusterArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
@@ -103,7 +98,10 @@ impl ClusterArgs {
 impl JoinArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-        let body = json!({ "id": self.id, "address": self.address });
+        let body = JoinNode {
+            id: Some(self.id),
+            address: Some(self.address),
+        };
         client
             .send_json(Method::POST, &["admin", "cluster", "nodes"], &body)
             .await?;
@@ -128,7 +126,7 @@ impl UpgradeArgs {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let path = ["admin", "cluster", "upgrade"];
         let answer = client.send_json(Method::POST, &path, &json!({})).await?;
-        let Raised { level } = answer.json().await?;
+        let ClusterLevel { level } = answer.json().await?;
         let done = Paint::stdout().good("the upgrade is finished");
         say!("{done}: the cluster works at level {level}");
         Ok(())

@@ -8,8 +8,6 @@ mod status;
 mod watch;
 
 use clap::{Args, Subcommand};
-use indicatif::HumanBytes;
-use serde_json::Value;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -50,19 +48,4 @@ impl FilesArgs {
             FilesCommand::Status(args) => args.execute().await,
         }
     }
-}
-
-/// A string field of a document; empty if it is absent.
-fn text<'a>(document: &'a Value, field: &str) -> &'a str {
-    document[field].as_str().unwrap_or_default()
-}
-
-/// A number field of a document; zero if it is absent.
-fn number(document: &Value, field: &str) -> u64 {
-    document[field].as_u64().unwrap_or_default()
-}
-
-/// A field with a number of bytes, as people read it.
-fn size(document: &Value, field: &str) -> String {
-    HumanBytes(number(document, field)).to_string()
 }

@@ -7,9 +7,9 @@ mod show;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use serde_json::{Value, json};
+use roost_admin::{Policy, PolicyUpdate};
 
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
 
 const EXAMPLES: &str = "\
@@ -84,18 +84,14 @@ impl PolicyArgs {
 impl ListArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let policies: Vec<Value> = client
-            .get(&["admin", "policies"], &[])
-            .await?
-            .json()
-            .await?;
+        let policies = list(&client).await?;
         if self.json {
             say!("{}", pretty_json(&policies)?);
             return Ok(());
         }
         let mut table = Table::new(["policy", "rights"]);
-        for policy in &policies {
-            table.row(["keyName", "rights"].map(|member| text(policy, member).to_owned()));
+        for policy in policies.iter() {
+            table.row([policy.key_name.clone(), policy.rights.clone()]);
         }
         tell!("{table}");
         Ok(())
@@ -111,8 +107,19 @@ impl DeleteArgs {
     }
 }
 
-async fn put(client: &ServiceClient, name: &str, rights: &[String]) -> anyhow::Result<Value> {
-    let body = json!({ "rights": rights.join(", ") });
+async fn list(client: &ServiceClient) -> anyhow::Result<Received<Vec<Policy>>> {
+    Ok(client
+        .get(&["admin", "policies"], &[])
+        .await?
+        .json()
+        .await?)
+}
+
+async fn put(client: &ServiceClient, name: &str, rights: &[String]) -> anyhow::Result<Policy> {
+    let body = PolicyUpdate {
+        rights: Some(rights.join(", ")),
+        ..PolicyUpdate::default()
+    };
     let path = ["admin", "policies", name];
     Ok(client
         .send_json(Method::PUT, &path, &body)
@@ -121,20 +128,17 @@ async fn put(client: &ServiceClient, name: &str, rights: &[String]) -> anyhow::R
         .await?)
 }
 
-fn text<'a>(policy: &'a Value, member: &str) -> &'a str {
-    policy
-        .get(member)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
-}
-
 /// The connection strings that go with the policy's keys.
-fn print(client: &ServiceClient, policy: &Value) {
+fn print(client: &ServiceClient, policy: &Policy) {
     let paint = Paint::stdout();
-    say!("{}", paint.strong(text(policy, "keyName")));
-    say!("  {:<11}{}", "rights", one_line(text(policy, "rights")));
-    for (label, member) in [("primary", "primaryKey"), ("secondary", "secondaryKey")] {
-        let (host, name, key) = (client.host(), text(policy, "keyName"), text(policy, member));
+    say!("{}", paint.strong(&policy.key_name));
+    say!("  {:<11}{}", "rights", one_line(&policy.rights));
+    for (label, key) in [
+        ("primary", &policy.primary_key),
+        ("secondary", &policy.secondary_key),
+    ] {
+        let Some(key) = key else { continue };
+        let (host, name) = (client.host(), &policy.key_name);
         let own = format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
         say!("  {label:<11}{}", one_line(&own));
     }

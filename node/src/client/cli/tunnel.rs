@@ -4,10 +4,10 @@ mod forward;
 mod port;
 
 use clap::{Args, Subcommand};
+use roost_admin::DeviceStream;
 use roost_model::device_stream::StreamId;
-use serde_json::Value;
 
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::output::{Table, pretty_json, say, tell};
 
 const EXAMPLES: &str = "\
@@ -70,7 +70,8 @@ impl TunnelArgs {
 impl ListArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let streams: Vec<Value> = client.get(&["admin", "streams"], &[]).await?.json().await?;
+        let streams: Received<Vec<DeviceStream>> =
+            client.get(&["admin", "streams"], &[]).await?.json().await?;
         if self.json {
             say!("{}", pretty_json(&streams)?);
             return Ok(());
@@ -79,23 +80,27 @@ impl ListArgs {
             say!("no tunnel is open");
             return Ok(());
         }
-        let columns = [
-            ("id", "id"),
-            ("device", "target"),
-            ("name", "name"),
-            ("policy", "policy"),
-            ("from", "servicePeer"),
-            ("since", "requestedAt"),
-            ("bytes to device", "bytesToDevice"),
-            ("bytes from device", "bytesFromDevice"),
-        ];
-        let mut table = Table::new(columns.map(|(title, _)| title));
-        for stream in &streams {
-            table.row(columns.map(|(_, field)| match &stream[field] {
-                Value::String(text) => text.clone(),
-                Value::Null => String::new(),
-                number => number.to_string(),
-            }));
+        let mut table = Table::new([
+            "id",
+            "device",
+            "name",
+            "policy",
+            "from",
+            "since",
+            "bytes to device",
+            "bytes from device",
+        ]);
+        for stream in streams.iter().cloned() {
+            table.row([
+                stream.id,
+                stream.target,
+                stream.name,
+                stream.policy,
+                stream.service_peer.unwrap_or_default(),
+                stream.requested_at,
+                stream.bytes_to_device.to_string(),
+                stream.bytes_from_device.to_string(),
+            ]);
         }
         tell!("{table}");
         Ok(())

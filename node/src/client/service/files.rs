@@ -2,20 +2,21 @@
 
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, RANGE};
 use reqwest::{Body, Method, Response};
+use roost_admin::{File, FilePage};
 use roost_model::file::FileName;
 use serde::Deserialize;
-use serde_json::Value;
 
-use super::{ServiceClient, ServiceError};
+use super::{Received, ServiceClient, ServiceError};
 
 const NOTIFICATIONS: [&str; 3] = ["messages", "serviceBound", "fileNotifications"];
 
-/// Files in the order of their names.
+/// The fields of IoT Hub's file notification that commands show.
 #[derive(Debug, Deserialize)]
-pub(crate) struct FilePage {
-    pub(crate) value: Vec<Value>,
-    /// The name after which the next page begins.
-    pub(crate) next: Option<String>,
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FileNotification {
+    pub(crate) blob_name: String,
+    pub(crate) blob_size_in_bytes: u64,
+    pub(crate) enqueued_time_utc: String,
 }
 
 /// A file on its way to the hub.
@@ -37,7 +38,7 @@ impl ServiceClient {
         &self,
         prefix: &str,
         after: Option<&str>,
-    ) -> Result<FilePage, ServiceError> {
+    ) -> Result<Received<FilePage>, ServiceError> {
         let mut query = vec![("prefix", prefix)];
         query.extend(after.map(|after| ("after", after)));
         self.get(&["admin", "files"], &query).await?.json().await
@@ -69,7 +70,7 @@ impl ServiceClient {
         &self,
         name: &FileName,
         file: NewFile<'_>,
-    ) -> Result<Value, ServiceError> {
+    ) -> Result<Received<File>, ServiceError> {
         let mut request = self.request(Method::PUT, &["admin", "files", name.as_str()], &[]);
         if let Some(length) = file.length {
             request = request.header(CONTENT_LENGTH, length);
@@ -89,7 +90,7 @@ impl ServiceClient {
     /// The hub cannot be reached or refuses.
     pub(crate) async fn receive_file_notification(
         &self,
-    ) -> Result<Option<(String, Value)>, ServiceError> {
+    ) -> Result<Option<(String, Received<FileNotification>)>, ServiceError> {
         let answer = self.get(&NOTIFICATIONS, &[]).await?;
         let Some(lock) = answer
             .header("etag")

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use reqwest::Method;
-use serde_json::Value;
+use roost_admin::CertificateAuthority;
 
 use crate::client::pki::Authority;
 use crate::client::service::{ServiceClient, TargetArgs};
@@ -59,8 +59,7 @@ impl VerifyArgs {
     async fn request_code(&self, client: &ServiceClient) -> anyhow::Result<String> {
         let path = ["admin", "certificates", &self.name, "verification-code"];
         let answer = client.send_bytes(Method::POST, &path, Vec::new()).await?;
-        let authority: Value = answer.json().await?;
-        let code = authority.get("verificationCode").and_then(Value::as_str);
-        Ok(code.context("the hub gave no code")?.to_owned())
+        let authority: CertificateAuthority = answer.json().await?;
+        authority.verification_code.context("the hub gave no code")
     }
 }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::{Context, ensure};
 use clap::Args;
 use reqwest::Method;
+use roost_admin::ClusterKey;
 use roost_cluster::CLUSTER_KEY_NAME;
-use serde::Deserialize;
 use serde_json::json;
 
 use crate::client::service::{ServiceClient, TargetArgs};
@@ -31,12 +31,6 @@ pub(super) struct KeyArgs {
     target: TargetArgs,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct NewKey {
-    connection_string: String,
-}
-
 impl KeyArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let target = self.target.resolve_cluster()?;
@@ -51,7 +45,7 @@ impl KeyArgs {
         let answer = client
             .send_json(Method::POST, &["admin", "cluster", "key"], &json!({}))
             .await?;
-        let key: NewKey = answer.json().await?;
+        let key: ClusterKey = answer.json().await?;
         let line = format!("{}\n", one_line(&key.connection_string));
         files::write(&self.out, &line, Access::Owner).context(
             "the new key is in force, and `roost policy recover --cluster` on a node prints it",

@@ -1,26 +1,23 @@
 //! `roost cluster status`
 
+mod findings;
 mod report;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use clap::Args;
-use serde::Deserialize;
-use serde_json::Value;
+use roost_admin::ClusterStatus;
 
 use super::hub_query;
 use crate::client::cli::duration;
-use crate::client::service::{HubSummary, ServiceClient, ServiceError, TargetArgs};
+use crate::client::service::{Received, ServiceClient, ServiceError, TargetArgs};
 use crate::output::{pretty_json, say, tell};
+use findings::{problems, reason_to_keep};
 use report::{PartitionReport, Report};
 
 /// How often a command that waits looks again.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Entries that a replica may lack without a word about it: a busy partition gets that many in a moment.
-const FAR_BEHIND: u64 = 2000;
 
 /// Show the nodes, the hubs, and the cluster's health
 ///
@@ -48,138 +45,18 @@ pub(super) struct StatusArgs {
     target: TargetArgs,
 }
 
-/// The part of the node's answer that is shown. A node of release 0.1 tells less.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Status {
-    name: String,
-    answered_by: u64,
-    meta_leader: Option<u64>,
-    nodes: Vec<Node>,
-    #[serde(default)]
-    hubs: Vec<HubSummary>,
-    /// The hub to which `partitions` belong.
-    #[serde(default)]
-    hub: String,
-    partitions: Vec<Partition>,
-    problems: Option<Vec<String>>,
-    #[serde(default)]
-    notes: Vec<String>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Node {
-    id: u64,
-    address: String,
-    /// How often it was started; zero when it never was.
-    incarnation: u64,
-    reachable: bool,
-    leads: usize,
-    replicas: usize,
-    /// Why the hub cannot do without it.
-    needed: Option<String>,
-    /// By how much its clock is ahead of the cluster's time.
-    clock_offset_seconds: Option<f64>,
-    /// The version of its program. A node of release 0.2 tells only the levels of the others.
-    release: Option<String>,
-    newest_level: Option<u8>,
-    free_bytes: Option<u64>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Partition {
-    id: u16,
-    leader: Option<u64>,
-    replicas: Vec<u64>,
-    /// Empty when the answering node holds no replica.
-    voters: Vec<u64>,
-    /// The same as the leader knows it.
-    #[serde(default)]
-    copies: Vec<u64>,
-    last_log_index: Option<u64>,
-    /// Where the answering node leads: up to which index each replica has the log.
-    #[serde(default)]
-    replicated: Option<BTreeMap<u64, Option<u64>>>,
-}
-
-// === impl Partition ===
-
-impl Partition {
-    /// The replica that lacks the most, and how many entries, as far as the answering node knows.
-    fn furthest_behind(&self) -> Option<(u64, u64)> {
-        let last = self.last_log_index?;
-        let known = self.replicated.as_ref()?.iter();
-        let lacks = known.map(|(node, at)| (*node, last.saturating_sub(at.unwrap_or(0))));
-        lacks.max_by_key(|(_, lacks)| *lacks)
-    }
-}
-
-// === impl Status ===
-
-impl Status {
-    /// The cluster's problems, a sentence each.
-    fn problems(&self) -> Vec<String> {
-        self.problems
-            .clone()
-            .unwrap_or_else(|| self.infer_problems())
-    }
-
-    /// Derives problems from the answer of a node of release 0.1, which lists none.
-    fn infer_problems(&self) -> Vec<String> {
-        let down = self.nodes.iter().filter(|node| !node.reachable);
-        let mut problems: Vec<String> = down
-            .map(|node| format!("node {} is down", node.id))
-            .collect();
-        if self.meta_leader.is_none() {
-            problems.push("the meta group has no leader: too many nodes are down".to_owned());
-        }
-        // Such a node knows only the leaders of partitions that it has a replica of.
-        let known = self.partitions.iter().filter(|p| !p.voters.is_empty());
-        let leaderless = known.filter(|p| p.leader.is_none()).count();
-        if leaderless > 0 {
-            problems.push(format!("{leaderless} partitions have no leader"));
-        }
-        for partition in &self.partitions {
-            if let Some((node, lacks)) = partition.furthest_behind()
-                && lacks > FAR_BEHIND
-            {
-                let id = partition.id;
-                problems.push(format!(
-                    "node {node} is {lacks} entries behind in partition {id}"
-                ));
-            }
-        }
-        problems
-    }
-
-    /// Why a node must not be stopped now.
-    fn reason_to_keep(&self, id: u64) -> Option<String> {
-        match self.nodes.iter().find(|node| node.id == id) {
-            None => Some(format!("there is no node {id}")),
-            Some(node) if !node.reachable => Some(format!("node {id} is down already")),
-            // A node of release 0.1 does not say which nodes are needed, so any problem forbids a stop.
-            Some(_) if self.problems.is_none() => self.infer_problems().into_iter().next(),
-            Some(node) => node.needed.clone(),
-        }
-    }
-}
-
-// === impl StatusArgs ===
-
 impl StatusArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
         let hub = self.target.hub.take().map(String::from);
         let hub = hub.as_deref();
         let mut client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-        let (document, status) = match self.wait {
+        let status = match self.wait {
             None => fetch_status(&client, hub).await?,
             Some(limit) => self.wait(&mut client, hub, limit).await?,
         };
         let objection = self.objection(&status);
         if self.json {
-            say!("{}", pretty_json(&document)?);
+            say!("{}", pretty_json(&status)?);
         } else if let Some(id) = self.may_stop {
             if objection.is_none() {
                 say!("node {id} may be stopped now");
@@ -194,7 +71,7 @@ impl StatusArgs {
             );
             if self.partitions && hub.is_none() {
                 for other in status.hubs.iter().filter(|other| other.name != status.hub) {
-                    let (_, status) = fetch_status(&client, Some(&other.name)).await?;
+                    let status = fetch_status(&client, Some(&other.name)).await?;
                     tell!("{}", PartitionReport(&status));
                 }
             }
@@ -206,11 +83,11 @@ impl StatusArgs {
     }
 
     /// The reason to end with status 1, if there is one.
-    fn objection(&self, status: &Status) -> Option<String> {
+    fn objection(&self, status: &ClusterStatus) -> Option<String> {
         if let Some(id) = self.may_stop {
-            return status.reason_to_keep(id);
+            return reason_to_keep(status, id);
         }
-        let problems = status.problems().join("; ");
+        let problems = problems(status).join("; ");
         (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))
     }
 
@@ -220,11 +97,11 @@ impl StatusArgs {
         client: &mut ServiceClient,
         hub: Option<&str>,
         limit: Duration,
-    ) -> anyhow::Result<(Value, Status)> {
+    ) -> anyhow::Result<Received<ClusterStatus>> {
         let deadline = tokio::time::Instant::now() + limit;
         loop {
             let answer = fetch_status(client, hub).await;
-            let is_yes = matches!(&answer, Ok((_, status)) if self.objection(status).is_none());
+            let is_yes = matches!(&answer, Ok(status) if self.objection(status).is_none());
             let error = answer
                 .as_ref()
                 .err()
@@ -247,15 +124,9 @@ impl StatusArgs {
 async fn fetch_status(
     client: &ServiceClient,
     hub: Option<&str>,
-) -> anyhow::Result<(Value, Status)> {
-    let document: Value = client
-        .get(&["admin", "cluster"], &hub_query(hub))
-        .await?
-        .json()
-        .await?;
-    let status = serde_json::from_value(document.clone())
-        .context("the node's answer cannot be understood; try --json")?;
-    Ok((document, status))
+) -> anyhow::Result<Received<ClusterStatus>> {
+    let answer = client.get(&["admin", "cluster"], &hub_query(hub)).await?;
+    Ok(answer.json().await?)
 }
 
 #[cfg(test)]
@@ -281,7 +152,7 @@ mod tests {
                 {"id": 2, "leader": null, "replicas": [2, 3], "voters": [], "term": null, "lastLogIndex": null, "appliedIndex": null},
             ],
         });
-        let status = serde_json::from_value(document).unwrap();
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
         let text = Report {
             status: &status,
             partitions: true,
@@ -292,7 +163,10 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("b:7600   down"), "{text}");
-        assert_eq!(status.reason_to_keep(1).as_deref(), Some("node 2 is down"));
+        assert_eq!(
+            reason_to_keep(&status, 1).as_deref(),
+            Some("node 2 is down")
+        );
         assert!(text.contains("c:7600   never started"), "{text}");
         assert!(text.contains("1 partitions have no leader"), "{text}");
         assert!(
@@ -320,7 +194,7 @@ mod tests {
             "name": "roost", "answeredBy": 1, "metaLeader": 1, "nodes": [], "partitions": [],
             "problems": ["node 3 is down", "no leader: partition 0"],
         });
-        let status = serde_json::from_value(document).unwrap();
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
         let command = Line::parse_from(["status", "--json"]).status;
         assert_eq!(
             command.objection(&status).unwrap(),
@@ -339,16 +213,16 @@ mod tests {
             "nodes": [node(1, true, Some("it is"), 0.01), node(2, true, None, 172_800.2), node(3, false, None, 0.0)],
             "problems": ["node 3 is down"], "notes": ["the clock of node 2 is 2days ahead"],
         });
-        let status: Status = serde_json::from_value(document).unwrap();
-        assert_eq!(status.problems(), ["node 3 is down"]);
-        assert_eq!(status.reason_to_keep(1).as_deref(), Some("it is"));
-        assert_eq!(status.reason_to_keep(2), None);
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        assert_eq!(problems(&status), ["node 3 is down"]);
+        assert_eq!(reason_to_keep(&status, 1).as_deref(), Some("it is"));
+        assert_eq!(reason_to_keep(&status, 2), None);
         assert_eq!(
-            status.reason_to_keep(3).as_deref(),
+            reason_to_keep(&status, 3).as_deref(),
             Some("node 3 is down already")
         );
         assert_eq!(
-            status.reason_to_keep(4).as_deref(),
+            reason_to_keep(&status, 4).as_deref(),
             Some("there is no node 4")
         );
         let text = Report {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
-use serde::Deserialize;
+use roost_admin::{ClusterStatus, ReplicaChecksums};
 
 use super::hub_query;
-use crate::client::service::{HubSummary, ServiceClient, ServiceError, TargetArgs};
+use crate::client::service::{ServiceClient, ServiceError, TargetArgs};
 use crate::output::{Paint, one_line, say};
 
 /// How long the replicas of one partition may take to read all their rows.
@@ -23,27 +23,6 @@ pub(super) struct VerifyArgs {
 
     #[command(flatten)]
     target: TargetArgs,
-}
-
-#[derive(Debug, Deserialize)]
-struct Status {
-    /// A node of release 0.1 lists none.
-    #[serde(default)]
-    hubs: Vec<HubSummary>,
-    partitions: Vec<Partition>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Partition {
-    id: u16,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Comparison {
-    applied_index: u64,
-    /// Checksums by node; none for one that did not answer.
-    replicas: BTreeMap<u64, Option<String>>,
 }
 
 impl VerifyArgs {
@@ -68,11 +47,11 @@ impl VerifyArgs {
                 client
                     .get_within(&path, &query, SCAN_TIMEOUT)
                     .await?
-                    .json::<Comparison>()
+                    .json::<ReplicaChecksums>()
                     .await
             };
             let verdict = match compared.await {
-                Ok(compared) => compared.verdict(),
+                Ok(compared) => verdict(&compared),
                 // A partition that cannot be compared must not hide a difference in the next one.
                 Err(error @ ServiceError::Refused(_)) if error.is_transient() => {
                     Err(format!("not compared: {error}"))
@@ -103,7 +82,7 @@ async fn list_partitions(
     hub: Option<String>,
 ) -> anyhow::Result<Vec<(Option<String>, u16)>> {
     let query = hub_query(hub.as_deref());
-    let status: Status = client
+    let status: ClusterStatus = client
         .get(&["admin", "cluster"], &query)
         .await?
         .json()
@@ -121,36 +100,34 @@ async fn list_partitions(
         .collect())
 }
 
-impl Comparison {
-    /// A sentence on the replicas; `Err` if one differs or has not answered.
-    fn verdict(&self) -> Result<String, String> {
-        let mut by_checksum: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        let mut silent = Vec::new();
-        for (node, checksum) in &self.replicas {
-            match checksum {
-                Some(checksum) => by_checksum
-                    .entry(checksum)
-                    .or_default()
-                    .push(node.to_string()),
-                None => silent.push(node.to_string()),
-            }
+/// A sentence on the replicas; `Err` if one differs or has not answered.
+fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
+    let mut by_checksum: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut silent = Vec::new();
+    for (node, checksum) in &checksums.replicas {
+        match checksum {
+            Some(checksum) => by_checksum
+                .entry(checksum)
+                .or_default()
+                .push(node.to_string()),
+            None => silent.push(node.to_string()),
         }
-        let entry = self.applied_index;
-        if by_checksum.len() > 1 {
-            let groups = by_checksum.iter();
-            let groups = groups.map(|(sum, nodes)| format!("{sum} at {}", nodes.join(", ")));
-            let groups: Vec<String> = groups.collect();
-            return Err(format!(
-                "replicas differ at entry {entry}: {}",
-                groups.join("; ")
-            ));
-        }
-        let alike: Vec<String> = by_checksum.into_values().flatten().collect();
-        let alike = format!("the same at nodes {}, entry {entry}", alike.join(", "));
-        match silent.is_empty() {
-            true => Ok(alike),
-            false => Err(format!("{alike}; no answer from {}", silent.join(", "))),
-        }
+    }
+    let entry = checksums.applied_index;
+    if by_checksum.len() > 1 {
+        let groups = by_checksum.iter();
+        let groups = groups.map(|(sum, nodes)| format!("{sum} at {}", nodes.join(", ")));
+        let groups: Vec<String> = groups.collect();
+        return Err(format!(
+            "replicas differ at entry {entry}: {}",
+            groups.join("; ")
+        ));
+    }
+    let alike: Vec<String> = by_checksum.into_values().flatten().collect();
+    let alike = format!("the same at nodes {}, entry {entry}", alike.join(", "));
+    match silent.is_empty() {
+        true => Ok(alike),
+        false => Err(format!("{alike}; no answer from {}", silent.join(", "))),
     }
 }
 
@@ -158,13 +135,9 @@ impl Comparison {
 mod tests {
     use serde_json::json;
 
-    use super::*;
-
     fn verdict(replicas: serde_json::Value) -> Result<String, String> {
         let document = json!({"partition": 3, "appliedIndex": 7, "replicas": replicas});
-        serde_json::from_value::<Comparison>(document)
-            .unwrap()
-            .verdict()
+        super::verdict(&serde_json::from_value(document).unwrap())
     }
 
     #[test]

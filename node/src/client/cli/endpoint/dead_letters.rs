@@ -1,9 +1,9 @@
 //! `roost endpoint skip`, `dead-letters` and `resend`
 
 use clap::Args;
-use serde::{Deserialize, Serialize};
+use roost_admin::EndpointDeadLetters;
 
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::output::{Paint, Table, pretty_json, say, tell};
 
 /// Dead-letter one event that waits for an endpoint, so that those after it go on
@@ -42,19 +42,6 @@ pub(super) struct ResendArgs {
     target: TargetArgs,
 }
 
-#[derive(Deserialize)]
-struct Page {
-    value: Vec<DeadLetter>,
-    next: Option<String>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct DeadLetter {
-    event: String,
-    time: String,
-    reason: String,
-}
-
 impl SkipArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
@@ -75,18 +62,20 @@ impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let path = ["admin", "routing", "endpoints", &self.name, "deadLetters"];
-        let (mut all, mut next) = (Vec::new(), Some("0-0".to_owned()));
+        let (mut pages, mut next) = (Vec::new(), Some("0-0".to_owned()));
         while let Some(from) = next {
-            let page: Page = client.get(&path, &[("from", &from)]).await?.json().await?;
-            all.extend(page.value);
-            next = page.next;
+            let page: Received<EndpointDeadLetters> =
+                client.get(&path, &[("from", &from)]).await?.json().await?;
+            next = page.next.clone();
+            pages.push(page);
         }
         if self.json {
+            let all = Vec::from_iter(pages.iter().flat_map(Received::items));
             say!("{}", pretty_json(&all)?);
             return Ok(());
         }
         let mut table = Table::new(["event", "at", "reason"]);
-        for letter in all {
+        for letter in pages.iter().flat_map(|page| page.value.clone()) {
             table.row([letter.event, letter.time, letter.reason]);
         }
         tell!("{table}");

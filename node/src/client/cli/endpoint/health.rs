@@ -2,9 +2,10 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use serde_json::{Value, json};
+use roost_admin::{EndpointHealth, EndpointPartition, RoutingHealth};
+use serde_json::json;
 
-use crate::client::service::{ServiceClient, TargetArgs, text_of};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
 
 /// How many of the latest dead letters are shown.
@@ -33,7 +34,7 @@ impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let all = health(&ServiceClient::new(&self.target.resolve()?)?).await?;
         if self.json {
-            say!("{}", pretty_json(&all)?);
+            say!("{}", pretty_json(&all.items())?);
             return Ok(());
         }
         let mut table = Table::new([
@@ -45,27 +46,19 @@ impl ListArgs {
             "lost",
             "error",
         ]);
-        for one in &all {
-            let sum = |member: &str| {
-                lanes(one)
-                    .filter_map(|lane| lane[member].as_u64())
-                    .sum::<u64>()
-                    .to_string()
+        for one in &all.value {
+            let sum = |count: fn(&EndpointPartition) -> u64| {
+                one.partitions.iter().map(count).sum::<u64>().to_string()
             };
-            let fails = lanes(one).any(|lane| lane["failingSince"].is_string());
+            let error = failing_partition(one).and(one.last_known_error_reason.clone());
             table.row([
-                text_of(one, "endpointId").to_owned(),
-                text_of(one, "kind").to_owned(),
+                one.endpoint_id.clone(),
+                one.kind.clone(),
                 status(one).to_owned(),
-                sum("backlog"),
-                sum("setAsideCount"),
-                sum("lostCount"),
-                if fails {
-                    text_of(one, "lastKnownErrorReason")
-                } else {
-                    ""
-                }
-                .to_owned(),
+                sum(|partition| partition.backlog),
+                sum(|partition| partition.dead_letter_count),
+                sum(|partition| partition.lost_count),
+                error.unwrap_or_default(),
             ]);
         }
         tell!("{table}");
@@ -78,21 +71,21 @@ impl ShowArgs {
         let client = ServiceClient::new(&self.list.target.resolve()?)?;
         let settings = client.routing().await?.endpoint(&self.name)?.take();
         let all = health(&client).await?;
-        let one = all
-            .iter()
-            .find(|one| one["endpointId"] == settings["name"])
+        let mut endpoints = all.value.iter().zip(all.items());
+        let (one, as_received) = endpoints
+            .find(|(one, _)| settings["name"] == one.endpoint_id)
             .context("the endpoint is gone")?;
         if self.list.json {
             say!(
                 "{}",
-                pretty_json(&json!({"endpoint": settings, "health": one}))?
+                pretty_json(&json!({"endpoint": settings, "health": as_received}))?
             );
             return Ok(());
         }
         say!(
             "{} ({}): {}",
-            Paint::stdout().strong(text_of(one, "endpointId")),
-            text_of(one, "kind"),
+            Paint::stdout().strong(&one.endpoint_id),
+            one_line(&one.kind),
             status(one)
         );
         for (member, value) in settings
@@ -113,48 +106,43 @@ impl ShowArgs {
                 })
             );
         }
-        if let Some(time) = one["lastSuccessfulSendAttemptTime"].as_str() {
+        if let Some(time) = &one.last_successful_send_attempt_time {
             say!("  {:<24}{time}", "last success");
         }
-        if let Some(time) = one["lastKnownErrorTime"].as_str() {
+        if let Some(time) = &one.last_known_error_time {
             say!(
                 "  {:<24}{time}: {}",
                 "last error",
-                one_line(text_of(one, "lastKnownErrorReason"))
+                one_line(one.last_known_error_reason.as_deref().unwrap_or_default())
             );
         }
-        print_lanes(one);
+        print_partitions(one);
+        print_dead_letters(one);
         Ok(())
     }
 }
 
-async fn health(client: &ServiceClient) -> anyhow::Result<Vec<Value>> {
-    let mut answer: Value = client
-        .get(&["admin", "routing", "health"], &[])
-        .await?
-        .json()
-        .await?;
-    Ok(serde_json::from_value(answer["value"].take())?)
+async fn health(client: &ServiceClient) -> anyhow::Result<Received<RoutingHealth>> {
+    let answer = client.get(&["admin", "routing", "health"], &[]).await?;
+    Ok(answer.json().await?)
 }
 
-fn lanes(endpoint: &Value) -> impl Iterator<Item = &Value> {
-    endpoint["partitions"].as_array().into_iter().flatten()
-}
-
-fn status(endpoint: &Value) -> &str {
-    match lanes(endpoint).next() {
-        None => "no route",
-        Some(_) if endpoint["isPaused"] == true => "paused",
-        Some(_) => text_of(endpoint, "healthStatus"),
+fn status(endpoint: &EndpointHealth) -> &'static str {
+    if endpoint.partitions.is_empty() {
+        "no route"
+    } else if endpoint.is_paused {
+        "paused"
+    } else {
+        endpoint.health_status.as_str()
     }
 }
 
-fn print_lanes(endpoint: &Value) {
-    let cell = |value: &Value| match value {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
+fn failing_partition(endpoint: &EndpointHealth) -> Option<&EndpointPartition> {
+    let mut partitions = endpoint.partitions.iter();
+    partitions.find(|partition| partition.failing_since.is_some())
+}
+
+fn print_partitions(endpoint: &EndpointHealth) {
     let mut table = Table::new([
         "partition",
         "next event",
@@ -164,43 +152,43 @@ fn print_lanes(endpoint: &Value) {
         "dead letters",
         "lost",
     ]);
-    for lane in lanes(endpoint) {
-        let members = [
-            "partition",
-            "nextSequenceNumber",
-            "backlog",
-            "waitingSince",
-            "failingSince",
-            "setAsideCount",
-            "lostCount",
-        ];
-        table.row(members.map(|member| cell(&lane[member])));
+    for one in &endpoint.partitions {
+        table.row([
+            one.partition.to_string(),
+            one.next_sequence_number.to_string(),
+            one.backlog.to_string(),
+            one.waiting_since.clone().unwrap_or_default(),
+            one.failing_since.clone().unwrap_or_default(),
+            one.dead_letter_count.to_string(),
+            one.lost_count.to_string(),
+        ]);
     }
-    if lanes(endpoint).next().is_some() {
+    if !endpoint.partitions.is_empty() {
         tell!("\n{table}");
     }
-    let name = text_of(endpoint, "endpointId");
-    if let Some(lane) = lanes(endpoint).find(|lane| lane["failingSince"].is_string()) {
-        let event = format!("{}-{}", lane["partition"], lane["nextSequenceNumber"]);
+    if let Some(failing) = failing_partition(endpoint) {
+        let name = one_line(&endpoint.endpoint_id);
+        let event = format!("{}-{}", failing.partition, failing.next_sequence_number);
         say!(
             "\nIf one message is the cause, it is the next event of its partition: roost endpoint skip {name} --event {event}"
         );
     }
-    let mut set_aside: Vec<_> = lanes(endpoint)
-        .filter_map(|lane| lane["setAside"].as_array())
-        .flatten()
-        .collect();
-    set_aside.sort_by_key(|one| text_of(one, "time"));
+}
+
+fn print_dead_letters(endpoint: &EndpointHealth) {
+    let mut letters = Vec::from_iter(endpoint.partitions.iter().flat_map(|one| &one.dead_letters));
+    letters.sort_by(|a, b| a.time.cmp(&b.time));
+    let Some(last) = letters.last() else {
+        return;
+    };
     let mut table = Table::new(["dead letter", "at", "reason"]);
-    for one in &set_aside[set_aside.len().saturating_sub(SHOWN)..] {
-        table.row(["event", "time", "reason"].map(|member| cell(&one[member])));
+    for one in &letters[letters.len().saturating_sub(SHOWN)..] {
+        table.row([one.event.clone(), one.time.clone(), one.reason.clone()]);
     }
-    if let Some(last) = set_aside.last() {
-        tell!("\n{table}");
-        say!(
-            "\nThey are still in the stream: roost route test --event {}\n\
-             All of them: roost endpoint dead-letters {name}, roost endpoint resend {name}",
-            text_of(last, "event")
-        );
-    }
+    tell!("\n{table}");
+    let (name, event) = (one_line(&endpoint.endpoint_id), one_line(&last.event));
+    say!(
+        "\nThey are still in the stream: roost route test --event {event}\n\
+         All of them: roost endpoint dead-letters {name}, roost endpoint resend {name}"
+    );
 }

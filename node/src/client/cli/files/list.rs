@@ -1,8 +1,8 @@
 //! `roost files list`
 
 use clap::Args;
+use indicatif::HumanBytes;
 
-use super::{size, text};
 use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::{json, one_line, say};
 
@@ -29,23 +29,24 @@ impl ListArgs {
             eprintln!("there are no such files");
         }
         loop {
-            for file in &page.value {
-                if self.json {
+            if self.json {
+                for file in page.items() {
                     say!("{}", json(file)?);
-                } else {
-                    let (modified, name) = (text(file, "lastModified"), text(file, "name"));
+                }
+            } else {
+                for file in &page.value {
+                    let size = HumanBytes(file.size_in_bytes).to_string();
                     say!(
-                        "{}  {:>11}  {}",
-                        one_line(modified),
-                        size(file, "sizeInBytes"),
-                        one_line(name)
+                        "{}  {size:>11}  {}",
+                        one_line(&file.last_modified),
+                        one_line(&file.name)
                     );
                 }
             }
-            let Some(after) = page.next else {
+            let Some(after) = &page.next else {
                 return Ok(());
             };
-            page = client.list_files(&self.prefix, Some(&after)).await?;
+            page = client.list_files(&self.prefix, Some(after)).await?;
         }
     }
 }

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::Args;
+use indicatif::HumanBytes;
 use reqwest::Body;
 use roost_model::file::FileName;
 use tokio::sync::mpsc;
 
-use super::{size, text};
 use crate::client::service::{NewFile, ServiceClient, TargetArgs};
 use crate::files::{self, FileError};
 use crate::output::{Bar, Paint, json, one_line, say};
@@ -51,11 +51,12 @@ impl PutArgs {
         let input = files::open(&self.file)?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
         // A streamed body cannot be sent again, so this also finds a node that answers.
-        let similar = client.list_files(name.as_str(), None).await?.value;
+        let similar = client.list_files(name.as_str(), None).await?;
         if !self.force
             && similar
+                .value
                 .first()
-                .is_some_and(|file| text(file, "name") == name.as_str())
+                .is_some_and(|file| file.name == name.as_str())
         {
             bail!("the hub has a file {name} already: give --force to replace it");
         }
@@ -88,12 +89,15 @@ impl PutArgs {
         if self.json {
             say!("{}", json(&stored)?);
         } else {
-            let (paint, sha256) = (Paint::stdout(), one_line(text(&stored, "sha256")));
+            let (paint, sha256) = (
+                Paint::stdout(),
+                one_line(stored.sha256.as_deref().unwrap_or_default()),
+            );
             say!(
                 "{} {} ({}, SHA-256 {sha256})",
                 paint.good("stored"),
                 paint.name(name),
-                size(&stored, "sizeInBytes")
+                HumanBytes(stored.size_in_bytes)
             );
         }
         Ok(())

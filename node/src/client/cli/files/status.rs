@@ -2,10 +2,10 @@
 
 use anyhow::bail;
 use clap::Args;
-use serde_json::Value;
+use indicatif::HumanBytes;
+use roost_admin::FileStatus;
 
-use super::{number, size, text};
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::output::{Table, one_line, pretty_json, say, tell};
 
 /// Show the files' totals and health; fails if a disk is full, files are unavailable, or the object store fails
@@ -22,7 +22,7 @@ pub(super) struct StatusArgs {
 impl StatusArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let status: Value = client
+        let status: Received<FileStatus> = client
             .get(&["admin", "files-status"], &[])
             .await?
             .json()
@@ -40,78 +40,60 @@ impl StatusArgs {
     }
 }
 
-fn replicas(status: &Value) -> &[Value] {
-    status["incompleteReplicas"]
-        .as_array()
-        .map_or(&[], Vec::as_slice)
-}
-
-fn print(status: &Value) {
-    say!("files          {}", number(status, "files"));
-    say!(
-        "on the nodes   {} of {}",
-        size(status, "localBytes"),
-        size(status, "maxLocalBytes")
+fn print(status: &FileStatus) {
+    say!("files          {}", status.files);
+    let (used, most) = (
+        HumanBytes(status.local_bytes),
+        HumanBytes(status.max_local_bytes),
     );
-    say!("open uploads   {}", number(status, "openUploads"));
-    say!("notifications  {}", number(status, "notifications"));
-    let store = &status["objectStore"];
-    if store.is_object() {
-        let paused = if store["isPaused"] == true {
-            " (paused)"
-        } else {
-            ""
-        };
-        let (endpoint, waiting) = (
-            one_line(text(store, "endpoint")),
-            number(store, "uncopiedFiles"),
-        );
+    say!("on the nodes   {used} of {most}");
+    say!("open uploads   {}", status.open_uploads);
+    say!("notifications  {}", status.notifications);
+    if let Some(store) = &status.object_store {
+        let paused = if store.is_paused { " (paused)" } else { "" };
         say!(
-            "object store   {endpoint}{paused}: {} copied, {waiting} files waiting",
-            size(store, "bytes")
+            "object store   {}{paused}: {} copied, {} files waiting",
+            one_line(&store.endpoint),
+            HumanBytes(store.bytes),
+            store.uncopied_files
         );
     }
-    if replicas(status).is_empty() {
+    if status.incomplete_replicas.is_empty() {
         say!("replicas       complete");
         return;
     }
     let mut table = Table::new(["PARTITION", "NODE", "STATE"]);
-    for replica in replicas(status) {
-        let state = match (
-            replica["repairableFiles"].as_u64(),
-            number(replica, "unavailableFiles"),
-        ) {
+    for replica in &status.incomplete_replicas {
+        let state = match (replica.repairable_files, replica.unavailable_files) {
             (None, _) => "down or catching up".to_owned(),
-            (Some(repairable), 0) => format!("fetching {repairable} files"),
-            (Some(repairable), unavailable) => {
+            (Some(repairable), None | Some(0)) => format!("fetching {repairable} files"),
+            (Some(repairable), Some(unavailable)) => {
                 format!("fetching {repairable} files, {unavailable} unavailable")
             }
         };
         table.row([
-            number(replica, "partition").to_string(),
-            number(replica, "node").to_string(),
+            replica.partition.to_string(),
+            replica.node.to_string(),
             state,
         ]);
     }
     tell!("\n{table}");
 }
 
-fn problems(status: &Value) -> Vec<String> {
+fn problems(status: &FileStatus) -> Vec<String> {
     let mut problems = Vec::new();
-    if status["isDiskFull"] == true {
+    if status.is_disk_full {
         problems.push("new uploads are refused because a node's disk is nearly full".to_owned());
     }
-    if replicas(status)
-        .iter()
-        .any(|replica| number(replica, "unavailableFiles") > 0)
-    {
+    let mut replicas = status.incomplete_replicas.iter();
+    if replicas.any(|replica| replica.unavailable_files > Some(0)) {
         problems.push("some files are on no reachable node".to_owned());
     }
-    let store = &status["objectStore"];
-    if let Some(failure) = store["failure"].as_str() {
+    if let Some(store) = &status.object_store
+        && let (Some(since), Some(failure)) = (&store.failing_since, &store.failure)
+    {
         problems.push(format!(
-            "copies to the object store fail since {}: {failure}",
-            text(store, "failingSince")
+            "copies to the object store fail since {since}: {failure}"
         ));
     }
     problems
@@ -119,26 +101,28 @@ fn problems(status: &Value) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use roost_admin::{FileObjectStoreStatus, FileReplicaStatus};
 
-    use super::problems;
+    use super::*;
 
     #[test]
     fn a_replica_that_is_away_or_being_repaired_is_no_failure() {
-        let count = |status| problems(&status).len();
-        let replicas =
-            json!([{ "repairableFiles": null }, { "repairableFiles": 3, "unavailableFiles": 0 }]);
-        assert_eq!(
-            count(json!({ "incompleteReplicas": replicas, "objectStore": { "failure": null } })),
-            0
-        );
-        assert_eq!(
-            count(json!({ "incompleteReplicas": [{ "unavailableFiles": 1 }] })),
-            1
-        );
-        assert_eq!(
-            count(json!({ "isDiskFull": true, "objectStore": { "failure": "403" } })),
-            2
-        );
+        let replica = |repairable_files, unavailable_files| FileReplicaStatus {
+            repairable_files,
+            unavailable_files,
+            ..FileReplicaStatus::default()
+        };
+        let mut status = FileStatus {
+            incomplete_replicas: vec![replica(None, None), replica(Some(3), Some(0))],
+            object_store: Some(FileObjectStoreStatus::default()),
+            ..FileStatus::default()
+        };
+        assert_eq!(problems(&status).len(), 0);
+        status.incomplete_replicas.push(replica(Some(0), Some(1)));
+        assert_eq!(problems(&status).len(), 1);
+        status.is_disk_full = true;
+        let store = status.object_store.as_mut().unwrap();
+        (store.failing_since, store.failure) = (Some("noon".into()), Some("403".into()));
+        assert_eq!(problems(&status).len(), 3);
     }
 }

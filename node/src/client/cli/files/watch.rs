@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::Value;
+use indicatif::HumanBytes;
 
-use super::{size, text};
-use crate::client::service::{ServiceClient, ServiceError, TargetArgs};
+use crate::client::service::{FileNotification, Received, ServiceClient, ServiceError, TargetArgs};
 use crate::output::{Paint, json, one_line, say};
 
 /// The interval of polls while there is no notification.
@@ -55,17 +54,15 @@ impl WatchArgs {
         Ok(())
     }
 
-    fn print(&self, notification: &Value) -> anyhow::Result<()> {
+    fn print(&self, notification: &Received<FileNotification>) -> anyhow::Result<()> {
         if self.json {
             say!("{}", json(notification)?);
             return Ok(());
         }
-        let at = one_line(text(notification, "enqueuedTimeUtc"));
-        let name = Paint::stdout().name(text(notification, "blobName"));
-        say!(
-            "{at}  {:>11}  {name}",
-            size(notification, "blobSizeInBytes")
-        );
+        let at = one_line(&notification.enqueued_time_utc);
+        let name = Paint::stdout().name(&notification.blob_name);
+        let size = HumanBytes(notification.blob_size_in_bytes).to_string();
+        say!("{at}  {size:>11}  {name}");
         Ok(())
     }
 }

@@ -5,11 +5,10 @@ use std::net::IpAddr;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost_cluster::AddressStatus;
+use roost_admin::{AddressMove, AddressStatus};
 use roost_model::HubName;
-use serde_json::json;
 
-use crate::client::service::{ServiceClient, ServiceError, TargetArgs};
+use crate::client::service::{Received, ServiceClient, ServiceError, TargetArgs};
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
 
 const EXAMPLES: &str = "\
@@ -95,7 +94,7 @@ impl AddressArgs {
                     &client
                         .get(&["admin", "addresses"], &[])
                         .await?
-                        .json::<Vec<_>>()
+                        .json()
                         .await?,
                 )
             }
@@ -104,7 +103,7 @@ impl AddressArgs {
                 let spread = client
                     .send_bytes(Method::POST, &["admin", "addresses", "spread"], Vec::new())
                     .await;
-                all.print(&spread.map_err(with_advice)?.json::<Vec<_>>().await?)
+                all.print(&spread.map_err(with_advice)?.json().await?)
             }
             AddressCommand::Add(one) => one.add().await,
             AddressCommand::Remove(one) => one.remove().await,
@@ -159,7 +158,7 @@ impl OneArgs {
             "move",
         ];
         let answer = client
-            .send_json(Method::POST, &path, &json!({ "to": to }))
+            .send_json(Method::POST, &path, &AddressMove { to })
             .await;
         self.tell_holder("moved", answer.map_err(with_advice)?.json().await?)
     }
@@ -194,14 +193,14 @@ fn with_advice(error: ServiceError) -> anyhow::Error {
 }
 
 impl AllArgs {
-    fn print(&self, addresses: &[AddressStatus]) -> anyhow::Result<()> {
+    fn print(&self, addresses: &Received<Vec<AddressStatus>>) -> anyhow::Result<()> {
         if self.json {
-            say!("{}", pretty_json(&addresses)?);
+            say!("{}", pretty_json(addresses)?);
         } else if addresses.is_empty() {
             say!("No hub has a floating IP. `roost hub address add` adds one.");
         } else {
             let mut table = Table::new(["address", "hub", "node", "state"]);
-            for status in addresses {
+            for status in addresses.iter() {
                 let state = status.problem.clone().unwrap_or_else(|| "held".to_owned());
                 table.row([
                     status.address.to_string(),

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use roost_model::HubName;
 
-use crate::client::service::{HubSummary, ServiceClient, TargetArgs};
+use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::{Paint, one_line, say};
 
 /// Remove an alias from the hub that holds it; needs the cluster key
@@ -31,7 +31,7 @@ impl AliasArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let AliasCommand::Remove { alias, target } = self.command;
         let client = ServiceClient::new(&target.resolve_cluster()?)?;
-        let hub = HubSummary::fetch(&client, &alias).await?;
+        let hub = client.hub_status(&alias).await?;
         client
             .delete(&["admin", "hubs", &hub.name, "aliases", alias.as_str()])
             .await?;

@@ -2,12 +2,11 @@
 
 use clap::Args;
 use reqwest::Method;
+use roost_admin::{Ceiling, CeilingChanges, Ceilings};
 use roost_model::HubName;
-use serde_json::{Map, Value};
 
 use super::set::assignment;
-use super::text;
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::output::{Table, pretty_json, say, tell};
 
 const EXAMPLES: &str = "\
@@ -41,24 +40,25 @@ impl CeilingArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let path = ["admin", "hubs", self.name.as_str(), "ceilings"];
-        let changes = Map::from_iter(
-            self.assignments
-                .into_iter()
-                .map(|(setting, text)| (setting, value(text))),
+        let assignments = self.assignments.into_iter();
+        let changes = CeilingChanges(
+            assignments
+                .map(|(setting, text)| (setting, ceiling(text)))
+                .collect(),
         );
-        let answer = match changes.is_empty() {
+        let answer = match changes.0.is_empty() {
             true => client.get(&path, &[]).await?,
             false => client.send_json(Method::PATCH, &path, &changes).await?,
         };
-        let ceilings: Map<String, Value> = answer.json().await?;
+        let ceilings: Received<Ceilings> = answer.json().await?;
         if self.json {
-            say!("{}", pretty_json(&Value::Object(ceilings))?);
-        } else if ceilings.is_empty() {
+            say!("{}", pretty_json(&ceilings)?);
+        } else if ceilings.0.is_empty() {
             say!("{} has no ceilings", self.name);
         } else {
             let mut table = Table::new(["setting", "ceiling"]);
-            for (setting, ceiling) in ceilings {
-                table.row([setting, text(&ceiling)]);
+            for (setting, ceiling) in &ceilings.0 {
+                table.row([setting.clone(), ceiling.to_string()]);
             }
             tell!("{table}");
         }
@@ -66,10 +66,11 @@ impl CeilingArgs {
     }
 }
 
-fn value(text: String) -> Value {
+/// `None` removes the ceiling.
+fn ceiling(text: String) -> Option<Ceiling> {
     match text.parse::<u64>() {
-        Ok(number) => number.into(),
-        Err(_) if text == "none" => Value::Null,
-        Err(_) => text.into(),
+        Ok(number) => Some(Ceiling::Number(number)),
+        Err(_) if text == "none" => None,
+        Err(_) => Some(Ceiling::Quantity(text)),
     }
 }

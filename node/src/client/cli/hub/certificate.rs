@@ -4,10 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use roost_admin::{HubCertificate, NewHubCertificate};
 
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::files;
 use crate::output::{Paint, one_line, pretty_json, say};
 
@@ -57,13 +56,6 @@ struct SetArgs {
     target: TargetArgs,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct CertificateSummary {
-    names: Vec<String>,
-    not_after: String,
-}
-
 impl CertificateArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
@@ -77,10 +69,10 @@ impl CertificateArgs {
 impl ShowArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let summary: CertificateSummary = client.get(&PATH, &[]).await?.json().await?;
+        let summary: Received<HubCertificate> = client.get(&PATH, &[]).await?.json().await?;
         match self.json {
             true => say!("{}", pretty_json(&summary)?),
-            false => summary.print(),
+            false => print(&summary),
         }
         Ok(())
     }
@@ -90,15 +82,18 @@ impl SetArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let (certificate, key) = (files::read(&self.certificate)?, files::read(&self.key)?);
-        let body = json!({ "certificate": certificate, "key": key });
+        let body = NewHubCertificate {
+            certificate: Some(certificate),
+            key: Some(key),
+        };
         let answer = client.send_json(Method::PUT, &PATH, &body).await?;
-        let summary: CertificateSummary = answer.json().await?;
+        let summary: HubCertificate = answer.json().await?;
         say!(
             "{} the certificate of {}",
             Paint::stdout().good("set"),
             client.host()
         );
-        summary.print();
+        print(&summary);
         Ok(())
     }
 }
@@ -113,9 +108,7 @@ async fn remove_certificate(target: &TargetArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl CertificateSummary {
-    fn print(&self) {
-        say!("names        {}", one_line(&self.names.join(", ")));
-        say!("valid until  {}", one_line(&self.not_after));
-    }
+fn print(certificate: &HubCertificate) {
+    say!("names        {}", one_line(&certificate.names.join(", ")));
+    say!("valid until  {}", one_line(&certificate.not_after));
 }

@@ -1,16 +1,13 @@
 //! `roost hub create`
 
-use std::collections::BTreeMap;
-
 use clap::Args;
 use reqwest::Method;
+use roost_admin::{CreatedHub, NewHub};
 use roost_model::HubName;
 use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS, MAX_REPLICATION};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-use crate::client::service::{ServiceClient, Target, TargetArgs};
-use crate::output::{Paint, Table, pretty_json, say};
+use crate::client::service::{Received, ServiceClient, Target, TargetArgs};
+use crate::output::{Paint, Table, one_line, pretty_json, say};
 
 /// Create a further hub and print its connection strings; needs the cluster key
 #[derive(Debug, Args)]
@@ -42,68 +39,56 @@ pub(super) struct CreateArgs {
     target: TargetArgs,
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct CreatedHub {
-    name: HubName,
-    partitions: u16,
-    connection_strings: BTreeMap<String, String>,
-}
-
 impl CreateArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let target = self.target.resolve_cluster()?;
         let client = ServiceClient::new(&target)?;
-        let mut body = json!({
-            "name": self.name,
-            "aliases": self.alias,
-            "partitions": self.partitions,
-            "replication": self.replication,
-        });
-        if !self.nodes.is_empty() {
-            body["nodes"] = json!(self.nodes);
-        }
+        let body = NewHub {
+            name: Some(self.name.to_string()),
+            aliases: Some(self.alias.iter().map(ToString::to_string).collect()),
+            partitions: Some(self.partitions.into()),
+            replication: self.replication.map(Into::into),
+            nodes: Some(self.nodes).filter(|nodes| !nodes.is_empty()),
+        };
         let answer = client
             .send_json(Method::POST, &["admin", "hubs"], &body)
             .await?;
-        let created: CreatedHub = answer.json().await?;
+        let created: Received<CreatedHub> = answer.json().await?;
         match self.json {
             true => say!("{}", pretty_json(&created)?),
-            false => created.print(&target),
+            false => print(&created, &target),
         }
         Ok(())
     }
 }
 
-impl CreatedHub {
-    fn print(self, target: &Target) {
-        let (paint, name) = (Paint::stdout(), &self.name);
-        let partitions = match self.partitions {
-            1 => "1 partition".to_owned(),
-            several => format!("{several} partitions"),
-        };
-        say!(
-            "{} hub {} with {partitions}\n",
-            paint.good("created"),
-            paint.strong(name)
-        );
-        let mut strings = Vec::from_iter(self.connection_strings);
-        strings.sort_by_key(|(policy, _)| policy != "iothubowner");
-        let mut table = Table::new(["policy", "connection string"]).indented(2);
-        for (policy, string) in strings {
-            table.row([policy, string]);
-        }
-        say!("{table}");
-        match target.hosts.first().filter(|_| target.is_development) {
-            Some(node) => say!(
-                "Commands reach it with --hub: roost device create thermostat-1 --hub {name}\n\
+fn print(hub: &CreatedHub, target: &Target) {
+    let (paint, name) = (Paint::stdout(), one_line(&hub.name));
+    let partitions = match hub.partitions {
+        1 => "1 partition".to_owned(),
+        several => format!("{several} partitions"),
+    };
+    say!(
+        "{} hub {} with {partitions}\n",
+        paint.good("created"),
+        paint.strong(&name)
+    );
+    let mut strings = Vec::from_iter(hub.connection_strings.clone());
+    strings.sort_by_key(|(policy, _)| policy != "iothubowner");
+    let mut table = Table::new(["policy", "connection string"]).indented(2);
+    for (policy, string) in strings {
+        table.row([policy, string]);
+    }
+    say!("{table}");
+    match target.hosts.first().filter(|_| target.is_development) {
+        Some(node) => say!(
+            "Commands reach it with --hub: roost device create thermostat-1 --hub {name}\n\
                  Devices reach it with ;GatewayHostName={node} appended to their connection strings."
-            ),
-            None => say!(
-                "Keep the owner's connection string: the cluster key does not open the hub.\n\
+        ),
+        None => say!(
+            "Keep the owner's connection string: the cluster key does not open the hub.\n\
                  Let {name} resolve to the nodes. If their certificate does not cover that name,\n\
                  `roost hub certificate set --via NODE` gives the hub one of its own."
-            ),
-        }
+        ),
     }
 }

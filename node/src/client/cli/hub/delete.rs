@@ -6,7 +6,7 @@ use roost_cluster::{FIRST_UNIT, MetaRejection};
 use roost_model::HubName;
 
 use crate::client::cli::input::confirm_name;
-use crate::client::service::{HubSummary, ServiceClient, TargetArgs};
+use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::{Paint, one_line, say};
 
 /// Delete a hub with its devices, twins, messages and events, for good; needs the cluster key
@@ -27,7 +27,7 @@ impl DeleteArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let name = &self.name;
-        let hub = HubSummary::fetch(&client, name).await?;
+        let hub = client.hub_status(name).await?;
         ensure!(hub.id != FIRST_UNIT.0, MetaRejection::FirstHub);
         ensure!(
             name.matches(&hub.name),

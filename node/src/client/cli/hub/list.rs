@@ -1,9 +1,9 @@
 //! `roost hub list`
 
 use clap::Args;
-use serde_json::Value;
+use roost_admin::HubStatus;
 
-use crate::client::service::{HubSummary, ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs, hub_table};
 use crate::output::{pretty_json, say, tell};
 
 /// List the hubs of the cluster; needs the cluster key, if there is one
@@ -21,12 +21,11 @@ impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let answer = client.get(&["admin", "hubs"], &[]).await?;
+        let hubs: Received<Vec<HubStatus>> = answer.json().await?;
         if self.json {
-            let hubs: Value = answer.json().await?;
             say!("{}", pretty_json(&hubs)?);
         } else {
-            let hubs: Vec<HubSummary> = answer.json().await?;
-            tell!("{}", HubSummary::table(&hubs));
+            tell!("{}", hub_table(&hubs));
         }
         Ok(())
     }

@@ -6,12 +6,11 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use clap::Args;
 use reqwest::Method;
-use roost_cluster::{MovePhase, MoveProgress};
+use roost_admin::{HubMove, MovePhase, MoveProgress};
 use roost_model::{ByteSize, HubName};
-use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::client::service::{HubSummary, ServiceClient, TargetArgs};
+use crate::client::service::{ServiceClient, TargetArgs};
 use crate::output::Bar;
 use crate::output::{Paint, say};
 use crate::signals::Signals;
@@ -75,7 +74,7 @@ impl MoveArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let (name, paint) = (&self.name, Paint::stdout());
-        let hub = HubSummary::fetch(&client, name).await?;
+        let hub = client.hub_status(name).await?;
         let path = ["admin", "hubs", hub.name.as_str(), "move"];
         if self.abort {
             client.delete(&path).await?;
@@ -88,9 +87,12 @@ impl MoveArgs {
         }
         let mut to: Option<Vec<u64>> = self.to.clone().map(Vec::from_iter);
         if let Some(to) = &to {
-            let body = json!({ "to": to, "rate": self.rate.map(ByteSize::bytes) });
+            let body = HubMove {
+                to: Some(to.clone()),
+                rate: self.rate.map(ByteSize::bytes),
+            };
             client.send_json(Method::POST, &path, &body).await?;
-            let now = HubSummary::fetch(&client, name).await?;
+            let now = client.hub_status(name).await?;
             if now.moving.is_none() && now.nodes == hub.nodes && now.home == *to && !to.is_empty() {
                 say!("{} {name} to nodes {}", paint.good("confined"), listed(to));
                 return Ok(());
@@ -113,7 +115,7 @@ impl MoveArgs {
     }
 
     async fn tell_end(&self, client: &ServiceClient, to: Option<Vec<u64>>) -> anyhow::Result<()> {
-        let hub = HubSummary::fetch(client, &self.name).await?;
+        let hub = client.hub_status(&self.name).await?;
         let (name, nodes) = (&self.name, listed(&hub.nodes));
         if to.is_some_and(|to| to != hub.home) {
             bail!("the move was aborted; {name} stays on nodes {nodes}");

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use reqwest::Method;
-use roost_cluster::recovery::HubRescue;
+use roost_admin::{HubRescue, RescuePlan};
 use roost_model::HubName;
-use serde_json::json;
 
 use crate::client::cli::input::confirm_name;
 use crate::client::service::{ServiceClient, TargetArgs};
@@ -51,7 +50,7 @@ impl RescueArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let (name, path) = (&self.name, ["admin", "hubs", self.name.as_str(), "rescue"]);
-        let plan: HubRescue = client.get(&path, &[]).await?.json().await?;
+        let plan: RescuePlan = client.get(&path, &[]).await?.json().await?;
         say!("{}", inventory(&plan));
         for other in &plan.other_hubs {
             say!(
@@ -79,7 +78,10 @@ impl RescueArgs {
             );
             confirm_name(name.as_str(), &warning, "--yes")?;
         }
-        let body = json!({ "lost": self.lost, "acceptLoss": self.accept_loss });
+        let body = HubRescue {
+            lost: Some(self.lost),
+            accept_loss: Some(self.accept_loss),
+        };
         client
             .send_json_within(Method::POST, &path, &body, RESCUE_TIMEOUT)
             .await?;
@@ -95,7 +97,7 @@ impl RescueArgs {
 }
 
 /// A line for each partition without a quorum.
-fn inventory(plan: &HubRescue) -> Table {
+fn inventory(plan: &RescuePlan) -> Table {
     let mut table = Table::new(["partition", "node", "entry@term", "may lack"]);
     for partition in &plan.partitions {
         let lacks = match partition.node {

@@ -4,7 +4,7 @@ use anyhow::bail;
 use clap::Args;
 use roost_model::Permissions;
 
-use super::{print, put};
+use super::{list, print, put};
 use crate::client::service::{ServiceClient, TargetArgs};
 
 /// Create a policy; the hub makes its keys
@@ -49,14 +49,8 @@ impl UpdateArgs {
 impl Rights {
     async fn execute(self, there_already: bool) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let policies: Vec<serde_json::Value> = client
-            .get(&["admin", "policies"], &[])
-            .await?
-            .json()
-            .await?;
-        let found = policies
-            .iter()
-            .any(|policy| super::text(policy, "keyName") == self.name);
+        let policies = list(&client).await?;
+        let found = policies.iter().any(|policy| policy.key_name == self.name);
         match (found, there_already) {
             (true, false) => bail!("there is a policy named {} already", self.name),
             (false, true) => bail!("there is no policy named {}", self.name),

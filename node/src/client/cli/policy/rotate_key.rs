@@ -2,7 +2,7 @@
 
 use clap::Args;
 use reqwest::Method;
-use serde_json::Value;
+use roost_admin::Policy;
 
 use super::print;
 use crate::client::service::{KeyKind, ServiceClient, TargetArgs};
@@ -33,7 +33,7 @@ impl RotateKeyArgs {
         };
         let path = ["admin", "policies", &self.name, "keys", key, "regenerate"];
         let answer = client.send_bytes(Method::POST, &path, Vec::new()).await?;
-        let policy: Value = answer.json().await?;
+        let policy: Policy = answer.json().await?;
         print(&client, &policy);
         Ok(())
     }

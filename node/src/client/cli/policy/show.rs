@@ -1,10 +1,10 @@
 //! `roost policy show`
 
 use clap::Args;
-use serde_json::Value;
+use roost_admin::Policy;
 
 use super::print;
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs};
 use crate::output::{pretty_json, say};
 
 /// Show a policy with its connection strings
@@ -25,7 +25,7 @@ impl ShowArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let path = ["admin", "policies", &self.name];
-        let policy: Value = client.get(&path, &[]).await?.json().await?;
+        let policy: Received<Policy> = client.get(&path, &[]).await?.json().await?;
         if self.json {
             say!("{}", pretty_json(&policy)?);
         } else {

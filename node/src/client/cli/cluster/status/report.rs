@@ -3,9 +3,10 @@
 use std::fmt;
 
 use indicatif::HumanBytes;
+use roost_admin::{ClusterStatus, NodeStatus};
 
-use super::{Node, Status};
-use crate::client::service::HubSummary;
+use super::findings::problems;
+use crate::client::service::hub_table;
 use crate::output::{Paint, Table, one_line};
 
 /// Seconds by which a clock may be off without being marked.
@@ -13,7 +14,7 @@ const CLOCK_TOLERATED: f64 = 1.0;
 
 /// The output of `roost cluster status`.
 pub(super) struct Report<'a> {
-    pub(super) status: &'a Status,
+    pub(super) status: &'a ClusterStatus,
     /// Whether each partition has a line.
     pub(super) partitions: bool,
 }
@@ -26,9 +27,9 @@ impl fmt::Display for Report<'_> {
         writeln!(f, "{name} as node {} sees it\n", status.answered_by)?;
         write!(f, "{}", nodes(status).indented(2))?;
         if status.hubs.len() > 1 {
-            write!(f, "\n{}", HubSummary::table(&status.hubs).indented(2))?;
+            write!(f, "\n{}", hub_table(&status.hubs).indented(2))?;
         }
-        for problem in status.problems() {
+        for problem in problems(status) {
             writeln!(f, "\n{}", paint.bad(problem))?;
         }
         for note in &status.notes {
@@ -42,7 +43,7 @@ impl fmt::Display for Report<'_> {
 }
 
 /// The partitions of one hub, under its name if the cluster has several.
-pub(super) struct PartitionReport<'a>(pub(super) &'a Status);
+pub(super) struct PartitionReport<'a>(pub(super) &'a ClusterStatus);
 
 impl fmt::Display for PartitionReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -54,7 +55,7 @@ impl fmt::Display for PartitionReport<'_> {
     }
 }
 
-fn nodes(status: &Status) -> Table {
+fn nodes(status: &ClusterStatus) -> Table {
     let mut table = Table::new([
         "node",
         "address",
@@ -90,7 +91,7 @@ fn nodes(status: &Status) -> Table {
 }
 
 /// A node of an earlier release names no versions, but those of its time follow from what it tells.
-fn release(status: &Status, node: &Node) -> String {
+fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
     let inferred = match node.newest_level {
         Some(1) => "0.1.0",
         Some(2..=5) => "0.2.0",
@@ -102,7 +103,7 @@ fn release(status: &Status, node: &Node) -> String {
 }
 
 /// `ok`, or by how many seconds it is off.
-fn clock(node: &Node) -> String {
+fn clock(node: &NodeStatus) -> String {
     match node.clock_offset_seconds {
         None => "-".to_owned(),
         Some(offset) if offset.abs() <= CLOCK_TOLERATED => "ok".to_owned(),
@@ -110,7 +111,7 @@ fn clock(node: &Node) -> String {
     }
 }
 
-fn partitions(status: &Status) -> Table {
+fn partitions(status: &ClusterStatus) -> Table {
     let mut table = Table::new(["partition", "leader", "replicas", "voters"]);
     for partition in &status.partitions {
         let leader = partition.leader;

@@ -1,0 +1,53 @@
+//! What is wrong with a cluster, also when a node of release 0.1 answers.
+
+use roost_admin::ClusterStatus;
+
+/// Entries that a replica may lack without a word about it: a busy partition gets that many in a moment.
+const FAR_BEHIND: u64 = 2000;
+
+/// The cluster's problems, a sentence each.
+pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
+    status
+        .problems
+        .clone()
+        .unwrap_or_else(|| infer_problems(status))
+}
+
+/// Derives problems from the answer of a node of release 0.1, which lists none.
+fn infer_problems(status: &ClusterStatus) -> Vec<String> {
+    let down = status.nodes.iter().filter(|node| !node.reachable);
+    let mut problems: Vec<String> = down
+        .map(|node| format!("node {} is down", node.id))
+        .collect();
+    if status.meta_leader.is_none() {
+        problems.push("the meta group has no leader: too many nodes are down".to_owned());
+    }
+    // Such a node knows only the leaders of partitions that it has a replica of.
+    let known = status.partitions.iter().filter(|p| !p.voters.is_empty());
+    let leaderless = known.filter(|p| p.leader.is_none()).count();
+    if leaderless > 0 {
+        problems.push(format!("{leaderless} partitions have no leader"));
+    }
+    for partition in &status.partitions {
+        if let Some((node, lacks)) = partition.furthest_behind()
+            && lacks > FAR_BEHIND
+        {
+            let id = partition.id;
+            problems.push(format!(
+                "node {node} is {lacks} entries behind in partition {id}"
+            ));
+        }
+    }
+    problems
+}
+
+/// Why a node must not be stopped now.
+pub(super) fn reason_to_keep(status: &ClusterStatus, id: u64) -> Option<String> {
+    match status.nodes.iter().find(|node| node.id == id) {
+        None => Some(format!("there is no node {id}")),
+        Some(node) if !node.reachable => Some(format!("node {id} is down already")),
+        // A node of release 0.1 does not say which nodes are needed, so any problem forbids a stop.
+        Some(_) if status.problems.is_none() => infer_problems(status).into_iter().next(),
+        Some(node) => node.needed.clone(),
+    }
+}

@@ -1,0 +1,61 @@
+//! A document of the hub, both typed and as it came.
+
+use std::ops::Deref;
+
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
+
+/// Dereferences to a `T`, and serializes to the JSON from which it was read. So `--json` also prints the fields that
+/// this release does not know, and adds none that an older node has not sent.
+#[derive(Debug, Clone)]
+pub(crate) struct Received<T> {
+    document: T,
+    json: Value,
+}
+
+impl<T> Deref for Received<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.document
+    }
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Received<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let json = Value::deserialize(deserializer)?;
+        let document = T::deserialize(&json).map_err(D::Error::custom)?;
+        Ok(Self { document, json })
+    }
+}
+
+impl<T> Received<T> {
+    /// The items of a page, which are the list in its field `value`, as they came.
+    pub(crate) fn items(&self) -> &[Value] {
+        self.json["value"].as_array().map_or(&[], Vec::as_slice)
+    }
+}
+
+impl<T> Serialize for Received<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.json.serialize(serializer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_admin::ClusterStatus;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_document_is_written_as_it_came() {
+        let sent =
+            json!({"name": "roost", "answeredBy": 2, "nodes": [], "partitions": [], "later": [1]});
+        let status: Received<ClusterStatus> = serde_json::from_value(sent.clone()).unwrap();
+        assert_eq!(status.answered_by, 2);
+        assert_eq!(serde_json::to_value(status).unwrap(), sent);
+    }
+}
