@@ -42,4 +42,4 @@ mod username;
 mod watch;
 
 pub use self::config::MqttConfig;
-pub use self::server::{ServeError, ServerHandle, Stopped, serve};
+pub use self::server::{ServeError, ServeOptions, ServerHandle, Stopped, serve, serve_with};

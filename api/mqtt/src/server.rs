@@ -63,10 +63,26 @@ pub enum ServeError {
 #[error("the mqtt server has stopped unexpectedly")]
 pub struct Stopped;
 
+/// What [`serve_with`] can do beyond [`MqttConfig`].
+#[derive(Debug, Clone, Default)]
+pub struct ServeOptions {
+    plaintext_listen: Vec<SocketAddr>,
+}
+
+impl ServeOptions {
+    /// Also listens without TLS, for the plain devices of hubs that allow it.
+    #[must_use]
+    pub fn plaintext_listen(mut self, addresses: Vec<SocketAddr>) -> Self {
+        self.plaintext_listen = addresses;
+        self
+    }
+}
+
 /// A running server. Dropping it does not stop the server; the token given to [`serve`] does.
 #[derive(Debug)]
 pub struct ServerHandle {
     addresses: Vec<SocketAddr>,
+    plaintext_addresses: Vec<SocketAddr>,
     /// The outcome of each worker thread.
     done: mpsc::Receiver<Result<(), Stopped>>,
 }
@@ -75,6 +91,11 @@ impl ServerHandle {
     /// Where TLS is listened for, in the order of the configuration, with real ports instead of 0.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
+    }
+
+    /// The same for the listeners without TLS.
+    pub fn plaintext_addresses(&self) -> &[SocketAddr] {
+        &self.plaintext_addresses
     }
 
     /// Resolves when the server has stopped and its sessions are detached.
@@ -96,8 +117,20 @@ pub fn serve(
     edge: Edge,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, ServeError> {
-    check(&config)?;
-    let listeners = Listeners::bind(&config)?;
+    serve_with(config, ServeOptions::default(), tls, edge, shutdown)
+}
+
+/// As [`serve`], with options.
+pub fn serve_with(
+    config: MqttConfig,
+    options: ServeOptions,
+    tls: Arc<rustls::ServerConfig>,
+    edge: Edge,
+    shutdown: CancellationToken,
+) -> Result<ServerHandle, ServeError> {
+    check(&config, &options)?;
+    let listeners = Listeners::bind(&config, &options.plaintext_listen)?;
+    let plaintext_addresses = listeners.plaintext_addresses.clone();
     ntex_tls::max_concurrent_ssl_accept(config.max_handshakes);
     let (finished, done) = mpsc::channel(config.workers);
     let addresses = listeners.addresses.clone();
@@ -119,11 +152,18 @@ pub fn serve(
             .spawn(run)
             .map_err(ServeError::Thread)?;
     }
-    Ok(ServerHandle { addresses, done })
+    Ok(ServerHandle {
+        addresses,
+        plaintext_addresses,
+        done,
+    })
 }
 
-fn check(config: &MqttConfig) -> Result<(), ServeError> {
-    if config.listen.is_empty() && config.tunnel_socket.is_none() {
+fn check(config: &MqttConfig, options: &ServeOptions) -> Result<(), ServeError> {
+    if config.listen.is_empty()
+        && options.plaintext_listen.is_empty()
+        && config.tunnel_socket.is_none()
+    {
         return Err(ServeError::NothingToListenOn);
     }
     none_is_zero([

@@ -17,24 +17,33 @@ pub(super) struct Listeners {
     pub tls: Vec<Listener>,
     /// Those of `tls`.
     pub addresses: Vec<SocketAddr>,
+    pub plaintext: Vec<Listener>,
+    pub plaintext_addresses: Vec<SocketAddr>,
     pub tunnel: Option<Listener>,
 }
 
 impl Listeners {
-    pub(super) fn bind(config: &MqttConfig) -> Result<Self, ServeError> {
-        let bind = |&address: &SocketAddr| {
-            listen(address, &config.listen, BACKLOG)
-                .and_then(|socket| Ok((socket.local_addr()?, Listener::new(socket))))
-                .map_err(|source| ServeError::Bind { address, source })
-        };
-        let (addresses, tls) = config.listen.iter().map(bind).collect::<Result<_, _>>()?;
+    pub(super) fn bind(config: &MqttConfig, plaintext: &[SocketAddr]) -> Result<Self, ServeError> {
+        let (addresses, tls) = bind_all(&config.listen)?;
+        let (plaintext_addresses, plaintext) = bind_all(plaintext)?;
         let tunnel = config.tunnel_socket.as_deref().map(tunnel::bind);
         Ok(Self {
             tls,
             addresses,
+            plaintext,
+            plaintext_addresses,
             tunnel: tunnel.transpose()?.map(Listener::new),
         })
     }
+}
+
+fn bind_all(addresses: &[SocketAddr]) -> Result<(Vec<SocketAddr>, Vec<Listener>), ServeError> {
+    let bind = |&address: &SocketAddr| {
+        listen(address, addresses, BACKLOG)
+            .and_then(|socket| Ok((socket.local_addr()?, Listener::new(socket))))
+            .map_err(|source| ServeError::Bind { address, source })
+    };
+    addresses.iter().map(bind).collect()
 }
 
 /// The remedy for a bind error.
@@ -62,8 +71,8 @@ mod tests {
 
     #[test]
     fn a_taken_address_is_named_with_what_to_do() {
-        let first = Listeners::bind(&config(vec!["127.0.0.1:0".parse().unwrap()])).unwrap();
-        let error = Listeners::bind(&config(first.addresses.clone()))
+        let first = Listeners::bind(&config(vec!["127.0.0.1:0".parse().unwrap()]), &[]).unwrap();
+        let error = Listeners::bind(&config(first.addresses.clone()), &[])
             .unwrap_err()
             .to_string();
         assert!(error.contains(&first.addresses[0].to_string()), "{error}");
