@@ -8,37 +8,46 @@
 //!                        failover ◄── links│ campaigns when a leader's link breaks
 //!                        scrub ◄───────────┤ leaders compare the rows of their replicas
 //!                        moves ◄───────────┤ the meta leader ends each phase of a move
+//!                        healing ◄─────────┤ the meta leader replaces replicas of nodes that stay away
 //!                        addresses ◄───────┘ holders renew their rights; the meta leader replaces lost ones
 //! ```
+//!
+//! With a [`ConsensusRuntime`] all of this runs on its threads, but for what calls into the layer above or reads many rows.
 
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use roost_model::x509::is_within_authority;
 use roost_model::{Incarnation, NodeId};
+use tokio::runtime::Handle;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::blocking;
 use crate::clock::Clock;
 use crate::config::{ClusterSettings, StorageConfig};
 use crate::control::{
-    addresses, bootstrap, clock_sync, divergence, failover, hosting, maintenance, membership, moves,
+    addresses, bootstrap, clock_sync, divergence, failover, healing, hosting, maintenance,
+    membership, moves,
 };
 use crate::ids::{FIRST_UNIT, META_GROUP};
 use crate::inbound::Inbound;
+use crate::lateness::{Lateness, SAMPLE_INTERVAL};
 use crate::meta::{MetaMachine, MetaState, NewUnit};
 use crate::net::rpc::{Network, NetworkOptions};
 use crate::net::transport::Transport;
-use crate::observe::{health, scrub};
+use crate::observe::{health, redundancy, scrub};
 use crate::replica::confirm::Confirmer;
 use crate::replica::hosted_unit::HostedUnit;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::server::RaftServer;
 use crate::replica::storage::Storage;
+use crate::runtime::ConsensusRuntime;
 use crate::shared::{Cluster, Shared, identity};
 use crate::storage_error::StorageError;
 use crate::time::{Clocks, ClusterClock};
+use crate::zone::Zone;
 
 /// Why a node cannot take part.
 #[derive(Debug, thiserror::Error)]
@@ -57,6 +66,31 @@ pub enum StartError {
     Meta(std::io::Error),
 }
 
+/// The optional parts of [`Cluster::launch_with`].
+#[derive(Debug, Clone, Default)]
+pub struct LaunchOptions {
+    runtime: Option<ConsensusRuntime>,
+    zone: Option<Zone>,
+}
+
+// === impl LaunchOptions ===
+
+impl LaunchOptions {
+    /// Runs Raft and the links between nodes there. Without it they share the caller's runtime.
+    #[must_use]
+    pub fn runtime(mut self, runtime: ConsensusRuntime) -> LaunchOptions {
+        self.runtime = Some(runtime);
+        self
+    }
+
+    /// Names this node's rack or site.
+    #[must_use]
+    pub fn zone(mut self, zone: Option<Zone>) -> LaunchOptions {
+        self.zone = zone;
+        self
+    }
+}
+
 // === impl Cluster ===
 
 impl Cluster {
@@ -69,9 +103,22 @@ impl Cluster {
         clock: Arc<dyn Clock>,
         first_unit: NewUnit,
     ) -> Result<Cluster, StartError> {
+        let options = LaunchOptions::default();
+        Cluster::launch_with(config, storage, transport, clock, first_unit, options).await
+    }
+
+    /// As [`Cluster::launch`], with options. The services of hubs are called on the caller's runtime.
+    pub async fn launch_with(
+        config: ClusterSettings,
+        storage: &StorageConfig,
+        transport: Arc<dyn Transport>,
+        clock: Arc<dyn Clock>,
+        first_unit: NewUnit,
+        options: LaunchOptions,
+    ) -> Result<Cluster, StartError> {
         check(&config)?;
         let storage = Storage::open(storage, config.me())?;
-        Cluster::launch_on(storage, config, transport, clock, first_unit).await
+        Cluster::launch_on_with(storage, config, transport, clock, first_unit, options).await
     }
 
     /// As [`Cluster::launch`], on storage that is open already.
@@ -82,53 +129,32 @@ impl Cluster {
         clock: Arc<dyn Clock>,
         first_unit: NewUnit,
     ) -> Result<Cluster, StartError> {
-        let me = config.me();
+        let options = LaunchOptions::default();
+        Cluster::launch_on_with(storage, config, transport, clock, first_unit, options).await
+    }
+
+    /// As [`Cluster::launch_with`], on storage that is open already.
+    pub async fn launch_on_with(
+        storage: Storage,
+        config: ClusterSettings,
+        transport: Arc<dyn Transport>,
+        clock: Arc<dyn Clock>,
+        first_unit: NewUnit,
+        options: LaunchOptions,
+    ) -> Result<Cluster, StartError> {
         check(&config)?;
-        let (published, meta_state) = watch::channel(Arc::new(MetaState::default()));
-        let state = storage.state.clone();
-        let machine = MetaMachine::open(state, META_GROUP, published, config.newest_level)
-            .map_err(StartError::Meta)?;
-        let clock = Arc::new(ClusterClock::new(clock));
-        let options = NetworkOptions {
-            cluster: config.name.clone(),
-            identity: identity(&config, &meta_state.borrow()),
-            incarnation: storage.start.incarnation,
-            ..NetworkOptions::default()
-        };
-        let shared = Arc::new_cyclic(|shared| {
-            let inbound = Arc::new(Inbound {
-                shared: shared.clone(),
-            });
-            let network = Network::start(me, transport, inbound, options);
-            let first_unit = HostedUnit::new(FIRST_UNIT);
-            Shared {
-                me,
-                time: clock.clone(),
-                clock,
-                confirmer: Arc::new(Confirmer::new(network.clone(), me)),
-                network,
-                server: RaftServer::default(),
-                meta: OnceLock::new(),
-                meta_state,
-                units: RwLock::new([(FIRST_UNIT, first_unit.clone())].into()),
-                first_unit,
-                last_unit_at_start: OnceLock::new(),
-                leaving: Mutex::default(),
-                last_led: Mutex::default(),
-                server_certificates: Mutex::default(),
-                addresses: Default::default(),
-                hosting: Default::default(),
-                was_called: Default::default(),
-                failed: watch::channel(None).0,
-                stop: CancellationToken::new(),
-                config,
-                storage,
-            }
+        let (consensus, serving) = (options.runtime.clone(), Handle::current());
+        let started = Box::pin(async move {
+            let shared = Shared::open(storage, config, transport, clock, options, serving).await?;
+            shared.spawn_tasks(first_unit);
+            Ok(Cluster { shared })
         });
-        shared.update_peers();
-        shared.open_meta(machine).await.map_err(StartError::Meta)?;
-        shared.spawn_tasks(first_unit);
-        Ok(Cluster { shared })
+        let Some(consensus) = consensus else {
+            return started.await;
+        };
+        // The tasks of links and replicas run where they are started.
+        let started = consensus.handle().spawn(started).await;
+        started.map_err(|error| StartError::Meta(error.into()))?
     }
 
     /// This node.
@@ -159,6 +185,12 @@ impl Cluster {
     /// The meta state, and every change of it.
     pub fn meta(&self) -> watch::Receiver<Arc<MetaState>> {
         self.shared.meta_state.clone()
+    }
+
+    /// How late the timers are of the runtime that launched this node. A node that is late must give nobody up for
+    /// that time.
+    pub fn lateness(&self) -> &Lateness {
+        &self.shared.lateness
     }
 
     /// The links to the other nodes.
@@ -216,6 +248,65 @@ fn check(config: &ClusterSettings) -> Result<(), StartError> {
 // === impl Shared ===
 
 impl Shared {
+    async fn open(
+        storage: Storage,
+        config: ClusterSettings,
+        transport: Arc<dyn Transport>,
+        clock: Arc<dyn Clock>,
+        options: LaunchOptions,
+        serving: Handle,
+    ) -> Result<Arc<Shared>, StartError> {
+        let me = config.me();
+        let (published, meta_state) = watch::channel(Arc::new(MetaState::default()));
+        let state = storage.state.clone();
+        let machine = MetaMachine::open(state, META_GROUP, published, config.newest_level)
+            .map_err(StartError::Meta)?;
+        let clock = Arc::new(ClusterClock::new(clock));
+        let network_options = NetworkOptions {
+            cluster: config.name.clone(),
+            identity: identity(&config, &meta_state.borrow()),
+            incarnation: storage.start.incarnation,
+            ..NetworkOptions::default()
+        };
+        let shared = Arc::new_cyclic(|shared| {
+            let other_runtime = options.runtime.as_ref().map(|_| &serving);
+            let inbound = Arc::new(Inbound::new(shared.clone(), other_runtime));
+            let network = Network::start(me, transport, inbound, network_options);
+            let first_unit = HostedUnit::new(FIRST_UNIT);
+            Shared {
+                me,
+                time: clock.clone(),
+                clock,
+                confirmer: Arc::new(Confirmer::new(network.clone(), me)),
+                network,
+                server: RaftServer::default(),
+                meta: OnceLock::new(),
+                meta_state,
+                units: RwLock::new([(FIRST_UNIT, first_unit.clone())].into()),
+                first_unit,
+                last_unit_at_start: OnceLock::new(),
+                leaving: Mutex::default(),
+                last_led: Mutex::default(),
+                server_certificates: Mutex::default(),
+                addresses: Default::default(),
+                hosting: Default::default(),
+                was_called: Default::default(),
+                failed: watch::channel(None).0,
+                stop: CancellationToken::new(),
+                started: Instant::now(),
+                zone: options.zone,
+                consensus: options.runtime,
+                lateness: Lateness::default(),
+                serving,
+                config,
+                storage,
+            }
+        });
+        shared.update_peers();
+        shared.open_meta(machine).await.map_err(StartError::Meta)?;
+        Ok(shared)
+    }
+
     async fn open_meta(self: &Arc<Shared>, machine: MetaMachine) -> std::io::Result<()> {
         let group = self.open_group(META_GROUP, Machine::Meta(machine)).await?;
         divergence::watch(self, &group);
@@ -230,7 +321,7 @@ impl Shared {
         self.spawn(
             self.server
                 .clone()
-                .pace_replicas(self.config.raft.heartbeat),
+                .pace_replicas(self.config.raft.heartbeat, self.network.lateness().clone()),
         );
         self.spawn(hosting::run(self.clone()));
         self.spawn(membership::run(self.clone()));
@@ -239,8 +330,24 @@ impl Shared {
         self.spawn(maintenance::watch_storage(self.clone()));
         self.spawn(health::run(self.clone()));
         self.spawn(failover::watch_links(self.clone()));
-        self.spawn(scrub::run(self.clone()));
-        self.spawn(moves::run(self.clone()));
         self.spawn(addresses::replace_lost_holders(self.clone()));
+        self.spawn(healing::report_zone(self.clone()));
+        self.spawn(healing::run(self.clone()));
+        self.spawn(redundancy::run(self.clone()));
+        self.spawn_on(&self.serving, scrub::run(self.clone()));
+        self.spawn_on(&self.serving, moves::run(self.clone()));
+        self.spawn_on(&self.serving, self.lateness.clone().measure());
+        if let Some(consensus) = &self.consensus {
+            self.spawn_on(&self.serving, wake_idle_thread(consensus.handle().clone()));
+        }
+    }
+}
+
+/// While one thread of a tokio runtime is held up by a long task, the others may all sleep, and then none polls sockets
+/// and timers. A task from outside wakes one.
+async fn wake_idle_thread(runtime: Handle) {
+    loop {
+        sleep(SAMPLE_INTERVAL).await;
+        runtime.spawn(async {});
     }
 }

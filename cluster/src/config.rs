@@ -1,6 +1,7 @@
 //! The configuration of the cluster layer.
 
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use roost_model::{Level, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::net::transport::tcp::CertificatePaths;
+use crate::zone::Zone;
 
 /// The `[cluster]` table of a node's configuration.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,6 +45,19 @@ pub struct ClusterSettings {
     /// fault of this code, and is not helped: the simulation wants to see it. Real disks do such things.
     #[serde(skip)]
     pub trusts_disks: bool,
+}
+
+/// The `[node]` table of a node's configuration.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct NodeSettings {
+    /// The rack or site of this node. The replicas of a partition are spread over zones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<Zone>,
+    /// Threads for Raft and the links between nodes; half of the cores and at least 2 when absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consensus_threads: Option<NonZeroUsize>,
 }
 
 /// One entry of the static list of peers.

@@ -6,6 +6,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod clock_sync;
 pub(crate) mod divergence;
 pub(crate) mod failover;
+pub(crate) mod healing;
 pub(crate) mod hosting;
 pub(crate) mod hub_admin;
 pub(crate) mod joining;

@@ -1,12 +1,16 @@
 //! Dispatches the calls and streams of peers by their kind.
 
+mod hub_queue;
+
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use roost_engine::GroupId;
 use roost_model::{Level, NodeId};
+use tokio::runtime::Handle;
 
+use self::hub_queue::HubQueue;
 use crate::backup;
 use crate::control::{
     addresses, bootstrap, clock_sync, divergence, failover, hosting, hub_admin, membership, moves,
@@ -24,12 +28,58 @@ use crate::shared::{Cluster, Shared};
 
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
 pub(crate) struct Inbound {
-    pub(crate) shared: Weak<Shared>,
+    shared: Weak<Shared>,
+    /// None where the layer above shares this runtime.
+    hubs: Option<HubQueue<HubMessage>>,
+}
+
+/// A call or a stream for one hub.
+struct HubMessage {
+    from: NodeId,
+    kind: u8,
+    bytes: Bytes,
+    channel: Channel,
+}
+
+enum Channel {
+    Call(Responder),
+    Stream(Stream),
 }
 
 // === impl Inbound ===
 
+impl Inbound {
+    /// `serving` is the runtime of the layer above, if the links run on another one.
+    pub(crate) fn new(shared: Weak<Shared>, serving: Option<&Handle>) -> Inbound {
+        let node = shared.clone();
+        let dispatch = move |message: HubMessage| message.dispatch(&node);
+        let hubs = serving.map(|runtime| HubQueue::start(runtime, dispatch));
+        Inbound { shared, hubs }
+    }
+
+    fn pass_to_hub(&self, from: NodeId, kind: u8, bytes: Bytes, channel: Channel) {
+        let message = HubMessage {
+            from,
+            kind,
+            bytes,
+            channel,
+        };
+        let Some(hubs) = &self.hubs else {
+            return message.dispatch(&self.shared);
+        };
+        // A stream that finds no room is dropped, and so reset.
+        if let Some(Channel::Call(reply)) = hubs.push(message).map(|message| message.channel) {
+            let refusal = Refused::new(Refused::OVERLOADED, "too many calls wait");
+            reply.send(Err(refusal));
+        }
+    }
+}
+
 impl Acceptor for Inbound {
+    fn is_urgent_call(&self, kind: u8) -> bool {
+        message_kinds::is_urgent_call(kind)
+    }
+
     fn on_call(&self, from: NodeId, kind: u8, payload: Bytes, reply: Responder) {
         let Some(shared) = self.shared.upgrade() else {
             return reply.send(Err(refused(NOT_READY, "the node is stopping")));
@@ -45,7 +95,7 @@ impl Acceptor for Inbound {
             }
             message_kinds::SERVER_CERTIFICATES => Ok(server_certificates::answer_own(&shared)),
             message_kinds::SERVICE_CALL | message_kinds::CHECKSUM | message_kinds::HUB_ENVELOPE => {
-                return on_hub_call(&Cluster { shared }, from, kind, payload, reply);
+                return self.pass_to_hub(from, kind, payload, Channel::Call(reply));
             }
             _ => {
                 tokio::spawn(async move {
@@ -75,7 +125,22 @@ impl Acceptor for Inbound {
             message_kinds::CONNECTIONS => {
                 tokio::spawn(addresses::receive_connections(shared, header, stream));
             }
-            _ => on_hub_stream(&Cluster { shared }, from, kind, header, stream),
+            _ => self.pass_to_hub(from, kind, header, Channel::Stream(stream)),
+        }
+    }
+}
+
+// === impl HubMessage ===
+
+impl HubMessage {
+    fn dispatch(self, node: &Weak<Shared>) {
+        let Some(shared) = node.upgrade() else {
+            return;
+        };
+        let (cluster, from, kind) = (Cluster { shared }, self.from, self.kind);
+        match self.channel {
+            Channel::Call(reply) => on_hub_call(&cluster, from, kind, self.bytes, reply),
+            Channel::Stream(stream) => on_hub_stream(&cluster, from, kind, self.bytes, stream),
         }
     }
 }

@@ -14,13 +14,13 @@
 //! | `inbound` | dispatches the calls and streams of peers |
 //! | `recovery` | restores and rescues |
 //! | `observe`, `backup` | status, health and comparisons of replicas; reading a hub for a backup |
-//! | `control`, `hub` | forming, placement, failover, moves, floating IPs; a hub as the layer above uses it |
+//! | `control`, `hub` | forming, placement, failover, healing, moves, floating IPs; a hub as the layer above uses it |
 //! | `shared` | the state that a node's tasks share |
 //! | `replica` | Raft groups and their databases |
 //! | `meta`, `config` | the meta group's state machine; this layer's settings |
 //! | `net` | connections, calls and streams between nodes |
 //!
-//! The other modules (ids, clocks, metrics) lie below all of these.
+//! The other modules (ids, zones, clocks, the runtime, metrics) lie below all of these.
 
 mod address_daemon;
 mod backup;
@@ -32,6 +32,7 @@ mod control;
 mod hub;
 mod ids;
 mod inbound;
+mod lateness;
 mod local_addresses;
 mod meta;
 mod metrics;
@@ -40,17 +41,19 @@ mod observe;
 pub mod recovery;
 mod released;
 mod replica;
+mod runtime;
 mod shared;
 mod storage_error;
 mod time;
+mod zone;
 
 pub use address_daemon::{
     AddressKeeper, ClientConnection, KeeperError, Kept, MAX_LISTED_CONNECTIONS,
 };
 pub use backup::{BackupPart, BackupUnavailable, HubRecord, HubRecordReader, InvalidHubRecord};
 pub use clock::{Clock, SystemClock};
-pub use cluster::StartError;
-pub use config::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig};
+pub use cluster::{LaunchOptions, StartError};
+pub use config::{ClusterSettings, NodeSettings, PeerConfig, RaftTimings, StorageConfig};
 pub use control::addresses::{ADDRESS_RIGHT, AddressStatus};
 pub use control::hub_admin::{CLUSTER_KEY_NAME, HubAdminError, new_cluster_key};
 pub use control::joining::JoinError;
@@ -61,11 +64,13 @@ pub use control::upgrade::UpgradeError;
 pub use hub::Hub;
 pub use hub::reading::Fitness;
 pub use ids::{FIRST_UNIT, partition_group};
+pub use lateness::Lateness;
 pub use meta::start::Start;
 pub use meta::{
-    AccessCommand, AddressCommand, AddressRecord, Documents, HubCertificate, HubSettings,
-    MetaCommand, MetaOutcome, MetaRejection, MetaState, Move, MovePhase, NewUnit, NodeRecord,
-    PlacementCommand, Reservation, RestoreCommand, RestoredUnit, UnitRecord, Usage,
+    AccessCommand, AddressCommand, AddressRecord, Documents, Healing, HubCertificate, HubSettings,
+    InvalidHealingDelay, MetaCommand, MetaOutcome, MetaRejection, MetaState, Move, MovePhase,
+    NewUnit, NodeRecord, PlacementCommand, Reservation, RestoreCommand, RestoredUnit, Topology,
+    TopologyCommand, UnitRecord, Usage,
 };
 pub use net::service::{Reply, Service};
 pub use net::{rpc, transport};
@@ -77,9 +82,11 @@ pub use replica::group::{NotLeading, Role};
 pub use replica::partition::PartitionHandle;
 pub use replica::proposer::{Exceptions, ProposeError};
 pub use replica::storage::Storage;
+pub use runtime::ConsensusRuntime;
 pub use shared::Cluster;
 pub use storage_error::StorageError;
 pub use time::{Clocks, TimeSource};
+pub use zone::{InvalidZone, Zone};
 
 /// Registers names, units and meanings of this layer's metrics, for the endpoint's HELP lines.
 pub fn describe() {

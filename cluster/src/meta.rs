@@ -15,6 +15,7 @@ pub(crate) mod samples;
 mod settings;
 pub(crate) mod start;
 mod state;
+mod topology;
 mod version;
 
 pub use access::AccessCommand;
@@ -28,4 +29,5 @@ pub use outcome::{MetaOutcome, MetaRejection};
 pub use records::{AddressRecord, Move, MovePhase, Reservation, Usage};
 pub use settings::{HubCertificate, HubSettings};
 pub use state::{MetaState, NodeRecord, UnitRecord};
+pub use topology::{Healing, InvalidHealingDelay, Topology, TopologyCommand};
 pub(crate) use version::{VERSION, decode_since, version_of};

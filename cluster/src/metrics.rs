@@ -53,6 +53,7 @@ pub(crate) fn describe() {
     );
     describe_hub();
     describe_moves();
+    describe_healing();
     describe_gauge!(
         "roost_clock_offset_seconds",
         Unit::Seconds,
@@ -113,6 +114,34 @@ fn describe_hub() {
     );
 }
 
+fn describe_healing() {
+    describe_gauge!(
+        "roost_timer_delay_seconds",
+        Unit::Seconds,
+        "longest delay of a runtime's timers in the last one to two seconds"
+    );
+    describe_gauge!(
+        "roost_nodes_evacuated",
+        Unit::Count,
+        "nodes that stayed away for the healing delay and have not been back for as long"
+    );
+    describe_gauge!(
+        "roost_replicas_unhealed",
+        Unit::Count,
+        "replicas of evacuated nodes that no other node could take"
+    );
+    describe_counter!(
+        "roost_replicas_healed_total",
+        Unit::Count,
+        "replicas of evacuated nodes that this node gave to other nodes, as the meta group's leader"
+    );
+    describe_gauge!(
+        "roost_partitions_sharing_zone",
+        Unit::Count,
+        "partitions of all hubs that have several replicas in one zone"
+    );
+}
+
 fn describe_moves() {
     describe_gauge!(
         "roost_hub_moving",
@@ -161,6 +190,21 @@ pub(crate) fn clock_offsets<'a>(
         let seconds = offset.map_or(f64::NAN, |offset| *offset as f64 / 1000.0);
         gauge!("roost_clock_offset_seconds", "peer" => node.to_string()).set(seconds);
     }
+}
+
+pub(crate) fn lateness(consensus: Duration, serving: Duration) {
+    gauge!("roost_timer_delay_seconds", "runtime" => "consensus").set(consensus.as_secs_f64());
+    gauge!("roost_timer_delay_seconds", "runtime" => "serving").set(serving.as_secs_f64());
+}
+
+pub(crate) fn redundancy(evacuated: usize, unhealed: usize, sharing_zone: usize) {
+    gauge!("roost_nodes_evacuated").set(evacuated as f64);
+    gauge!("roost_replicas_unhealed").set(unhealed as f64);
+    gauge!("roost_partitions_sharing_zone").set(sharing_zone as f64);
+}
+
+pub(crate) fn replicas_healed(count: usize) {
+    counter!("roost_replicas_healed_total").increment(count as u64);
 }
 
 pub(crate) fn nodes_down(count: usize) {

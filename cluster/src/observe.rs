@@ -2,6 +2,7 @@
 
 pub(crate) mod comparing;
 pub(crate) mod health;
+pub(crate) mod redundancy;
 pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod survey;

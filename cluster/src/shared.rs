@@ -9,6 +9,7 @@ use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use roost_engine::GroupId;
 use roost_model::{Incarnation, Level, NodeId, Timestamp, UnitId};
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -16,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::Clock;
 use crate::config::ClusterSettings;
 use crate::ids::partition_of_group;
+use crate::lateness::Lateness;
 use crate::local_addresses::LocalAddresses;
 use crate::meta::MetaState;
 use crate::net::rpc::{ClusterIdentity, Network};
@@ -26,7 +28,9 @@ use crate::replica::partition::PartitionHandle;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::server::RaftServer;
 use crate::replica::storage::Storage;
+use crate::runtime::ConsensusRuntime;
 use crate::time::ClusterClock;
+use crate::zone::Zone;
 
 /// A running node's handle to the cluster. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -38,6 +42,15 @@ pub struct Cluster {
 pub(crate) struct Shared {
     pub(crate) me: NodeId,
     pub(crate) config: ClusterSettings,
+    /// The zone in this node's configuration.
+    pub(crate) zone: Option<Zone>,
+    pub(crate) started: Instant,
+    /// None where this layer shares the serving runtime, as in the simulation.
+    pub(crate) consensus: Option<ConsensusRuntime>,
+    /// The runtime of the layer above.
+    pub(crate) serving: Handle,
+    /// The lateness of the serving runtime; the network has that of its own.
+    pub(crate) lateness: Lateness,
     pub(crate) clock: Arc<ClusterClock>,
     /// The same, for the layers above.
     pub(crate) time: Arc<dyn Clock>,
@@ -209,9 +222,19 @@ impl Shared {
 
     /// Runs a task until the node stops, which it does when the task panics.
     pub(crate) fn spawn(self: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
+        let consensus = self.consensus.as_ref().map(ConsensusRuntime::handle);
+        self.spawn_on(consensus.unwrap_or(&self.serving), task);
+    }
+
+    /// As [`Shared::spawn`], on a runtime of the caller's choice.
+    pub(crate) fn spawn_on(
+        self: &Arc<Shared>,
+        runtime: &Handle,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
         let shared = self.clone();
         let task = AssertUnwindSafe(task).catch_unwind();
-        tokio::spawn(async move {
+        runtime.spawn(async move {
             tokio::select! {
                 () = shared.stop.cancelled() => {}
                 ended = task => if ended.is_err() {

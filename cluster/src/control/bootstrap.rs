@@ -19,7 +19,9 @@ use crate::blocking;
 use crate::clock::Clock as _;
 use crate::control::upgrade::UpgradeError;
 use crate::meta::start::Start;
-use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, NewUnit, VERSION, version_of};
+use crate::meta::{
+    MetaCommand, MetaOutcome, MetaRejection, NewUnit, TopologyCommand, VERSION, version_of,
+};
 use crate::net::message_kinds;
 use crate::replica::group::Role;
 use crate::shared::Shared;
@@ -167,12 +169,21 @@ async fn form(shared: &Arc<Shared>, unit: NewUnit) {
 async fn begin_at_newest_level(shared: Arc<Shared>) {
     for _ in 0..LEVEL_ATTEMPTS {
         match shared.finish_upgrade().await {
+            Ok(level) if level >= Level::DOCUMENTS => return turn_healing_on(&shared).await,
             Ok(_) => return,
             Err(UpgradeError::Older(_)) => break,
             Err(_) => tokio::time::sleep(PROBE_EVERY * 5).await,
         }
     }
     tracing::warn!("the cluster starts at the level of release 0.1; see `roost cluster upgrade`");
+}
+
+/// A cluster that an earlier release has formed waits for its operator instead.
+async fn turn_healing_on(shared: &Shared) {
+    let command = MetaCommand::Topology(TopologyCommand::InitializeHealing);
+    while shared.propose_meta(command.clone()).await != Ok(MetaOutcome::Done) {
+        tokio::time::sleep(PROBE_EVERY * 5).await;
+    }
 }
 
 /// Tells the cluster that this node has started, and remembers that it was let in.

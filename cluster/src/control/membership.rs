@@ -20,8 +20,6 @@ use crate::shared::Shared;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A replica may lag this many entries and still be handed leadership.
 pub(crate) const CLOSE_BEHIND: u64 = 64;
-/// The meta group votes with at most this many nodes; the others learn.
-const META_VOTERS: usize = 5;
 /// How long a change of members may take until it is tried again.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for others to lead.
@@ -43,7 +41,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         if let Some(group) = shared.meta_group().filter(|group| leads(group)) {
             let nodes: Vec<NodeId> = meta.nodes.keys().copied().collect();
-            fit_members(&shared, group, &meta_voters(group, &nodes), &nodes).await;
+            let voters = meta.meta_voters(shared.me, &group.voters());
+            fit_members(&shared, group, &voters, &nodes).await;
         }
         let partitions = shared.partitions();
         let led = partitions
@@ -106,18 +105,6 @@ fn stopped_replica(shared: &Shared) -> Option<String> {
 
 pub(crate) fn leads(group: &Group) -> bool {
     matches!(*group.role.borrow(), Role::Leader { .. })
-}
-
-/// Keeps the voters there are, and fills up from the lowest ids; an even count gains nothing.
-fn meta_voters(group: &Group, nodes: &[NodeId]) -> Vec<NodeId> {
-    let current = group.voters();
-    let (kept, others): (Vec<NodeId>, Vec<NodeId>) =
-        nodes.iter().partition(|node| current.contains(node));
-    let mut voters: Vec<NodeId> = kept.into_iter().chain(others).take(META_VOTERS).collect();
-    if voters.len().is_multiple_of(2) && voters.len() > 2 {
-        voters.pop();
-    }
-    voters
 }
 
 /// Does what there is to do, as far as the group gets it done in time: one that has no majority at the

@@ -15,6 +15,7 @@ use roost_model::{
 use super::access::AccessCommand;
 use super::records::{MovePhase, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
+use super::topology::TopologyCommand;
 use crate::meta::start::Start;
 
 /// A replicated change of the cluster's state.
@@ -80,7 +81,7 @@ pub enum MetaCommand {
     Address(IpAddr, AddressCommand),
     /// Replaces a hub's routing by its next version, which the proposer has checked. Known since level 5.
     SetRouting(UnitId, Arc<HubRouting>),
-    /// Creates, replaces or deletes a document of a hub. This command and the next are known since level 6.
+    /// Creates, replaces or deletes a document of a hub. This command and those below are known since level 6.
     Document {
         unit: UnitId,
         key: DocumentKey,
@@ -91,6 +92,8 @@ pub enum MetaCommand {
     },
     /// Takes a step in the restore of a hub into the running cluster.
     Restore(RestoreCommand),
+    /// Changes zones or self-healing.
+    Topology(TopologyCommand),
 }
 
 /// A step in the restore of a hub.
@@ -213,6 +216,13 @@ impl MetaCommand {
                 RestoreCommand::Reserve(_)
                 | RestoreCommand::Commit(..)
                 | RestoreCommand::Release(_),
+            )
+            | MetaCommand::Topology(
+                TopologyCommand::SetZone(..)
+                | TopologyCommand::InitializeHealing
+                | TopologyCommand::SetHealing { .. }
+                | TopologyCommand::Evacuate { .. }
+                | TopologyCommand::Readmit(_),
             ) => Level::DOCUMENTS,
             MetaCommand::Document { key, .. }
             | MetaCommand::Restore(RestoreCommand::Stage(_, key, _)) => key.kind.level(),

@@ -1,8 +1,12 @@
 //! Which nodes hold which partition: a pure plan, the same on every node.
+//!
+//! Earlier releases apply the same commands, so without zones and evacuated nodes the plan must stay exactly theirs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use roost_model::NodeId;
+
+use super::topology::Topology;
 
 /// The nodes, and how much of other hubs each one has.
 #[derive(Debug, Clone)]
@@ -13,6 +17,14 @@ pub(crate) struct Load {
     leads: BTreeMap<NodeId, usize>,
     /// Nodes that get a further replica only if no other node can take it.
     full: BTreeSet<NodeId>,
+    topology: Topology,
+}
+
+/// The state of the nodes when replicas are healed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Outage<'a> {
+    pub(crate) down: &'a BTreeSet<NodeId>,
+    pub(crate) no_room: &'a BTreeSet<NodeId>,
 }
 
 // === impl Load ===
@@ -24,7 +36,13 @@ impl Load {
             leads: replicas.clone(),
             replicas,
             full,
+            topology: Topology::default(),
         }
+    }
+
+    /// Makes plans respect zones, and avoid evacuated nodes.
+    pub(crate) fn within(self, topology: Topology) -> Load {
+        Load { topology, ..self }
     }
 
     /// Counts the placement of one more hub, each replica with this weight.
@@ -38,7 +56,7 @@ impl Load {
     }
 
     /// Fits `current` to the nodes of `home`, or to all if that is empty: other nodes leave, missing replicas are
-    /// filled, and replicas move from the heaviest to the lightest node while that evens things out. As few replicas
+    /// filled, replicas that share a zone move apart, and replicas move from the heaviest to the lightest node while that evens things out. As few replicas
     /// move as that takes. The first node of each list is the preferred leader; those are spread evenly too.
     pub(crate) fn plan(
         &self,
@@ -56,20 +74,21 @@ impl Load {
         }
         load.add(&plan, weight);
         load.fill(&mut plan, wanted, weight);
-        load.even_out(&mut plan, weight);
+        load.spread_over_zones(&mut plan, weight);
+        while load.even_out_once(&mut plan, weight) {}
         spread_leaders(&mut plan, self);
         plan
     }
 
     /// The nodes of `home`. Where removals have left too few for all replicas, others stand in: those that do so already,
-    /// then the lightest.
+    /// then the best ranked.
     fn confined(&self, home: &BTreeSet<NodeId>, current: &[Vec<NodeId>], replication: u8) -> Load {
         let mut confined = self.clone();
         if !home.is_empty() {
             let (own, mut others): (Vec<NodeId>, Vec<NodeId>) =
                 self.replicas.keys().partition(|node| home.contains(node));
             let is_used = |node: &NodeId| current.iter().any(|replicas| replicas.contains(node));
-            others.sort_by_key(|node| (!is_used(node), self.rank(*node)));
+            others.sort_by_key(|node| (!is_used(node), self.rank(*node, &own)));
             others.truncate(usize::from(replication).saturating_sub(own.len()));
             confined
                 .replicas
@@ -78,16 +97,22 @@ impl Load {
         confined
     }
 
-    /// The lowest gets the next replica.
-    fn rank(&self, node: NodeId) -> (bool, usize, NodeId) {
-        (self.full.contains(&node), self.replicas[&node], node)
+    /// The lowest gets the next replica beside `others`.
+    fn rank(&self, node: NodeId, others: &[NodeId]) -> (bool, bool, usize, usize, NodeId) {
+        (
+            self.topology.avoids(node),
+            self.full.contains(&node),
+            self.topology.neighbours(node, others),
+            self.replicas[&node],
+            node,
+        )
     }
 
     fn fill(&mut self, plan: &mut [Vec<NodeId>], wanted: usize, weight: usize) {
         for replicas in plan {
             while replicas.len() < wanted {
                 let free = self.replicas.keys().filter(|node| !replicas.contains(node));
-                let Some((.., node)) = free.map(|node| self.rank(*node)).min() else {
+                let Some((.., node)) = free.map(|node| self.rank(*node, replicas)).min() else {
                     break;
                 };
                 replicas.push(node);
@@ -96,29 +121,122 @@ impl Load {
         }
     }
 
-    fn even_out(&mut self, plan: &mut [Vec<NodeId>], weight: usize) {
-        loop {
-            let holders = plan.iter().flatten();
-            let heaviest = holders.map(|node| (self.replicas[node], *node)).max();
-            let lightest = self.replicas.keys().map(|node| self.rank(*node)).min();
-            let (Some((most, from)), Some((false, least, to))) = (heaviest, lightest) else {
-                return;
-            };
-            if most <= least + weight {
-                return;
+    /// Replaces the replicas of evacuated nodes that are down, as far as nodes of `home` can take them. This load must
+    /// count `plan`. A partition without a quorum can copy nothing, and stays as it is.
+    pub(crate) fn heal(
+        &mut self,
+        plan: &mut [Vec<NodeId>],
+        home: &BTreeSet<NodeId>,
+        outage: Outage<'_>,
+        weight: usize,
+    ) {
+        for replicas in plan {
+            let mut down = replicas.clone();
+            down.retain(|node| outage.down.contains(node));
+            if down.len() * 2 >= replicas.len() {
+                continue;
             }
-            let movable = plan
-                .iter_mut()
-                .find(|replicas| replicas.contains(&from) && !replicas.contains(&to));
-            let Some(replicas) = movable else { return };
-            replicas
-                .iter_mut()
-                .filter(|node| **node == from)
-                .for_each(|node| *node = to);
-            self.replicas.insert(from, most - weight);
-            self.replicas.insert(to, least + weight);
+            down.retain(|node| self.topology.evacuated.contains(node));
+            for from in down {
+                let others = without(replicas, from);
+                let spare = self.spare_nodes(replicas).filter(|node| {
+                    (home.is_empty() || home.contains(node)) && !outage.no_room.contains(node)
+                });
+                // A node of the right zone that is down is worth the wait: it returns, or is evacuated in its turn.
+                let best = spare.min_by_key(|node| {
+                    let neighbours = self.topology.neighbours(*node, &others);
+                    (
+                        neighbours,
+                        outage.down.contains(node),
+                        self.rank(*node, &[]),
+                    )
+                });
+                if let Some(to) = best {
+                    self.shift(replicas, from, to, weight);
+                }
+            }
         }
     }
+
+    /// Moves replicas that share a zone to zones that have fewer of their partition.
+    fn spread_over_zones(&mut self, plan: &mut [Vec<NodeId>], weight: usize) {
+        for replicas in plan {
+            while let Some((from, to)) = self.next_spreading(replicas) {
+                self.shift(replicas, from, to, weight);
+            }
+        }
+    }
+
+    fn next_spreading(&self, replicas: &[NodeId]) -> Option<(NodeId, NodeId)> {
+        let crowded = replicas.iter().map(|node| {
+            let neighbours = self.topology.neighbours(*node, replicas);
+            (neighbours, self.rank(*node, &[]))
+        });
+        let (neighbours, (.., from)) = crowded.max().filter(|(neighbours, _)| *neighbours > 0)?;
+        let others = without(replicas, from);
+        let better = self.spare_nodes(replicas).filter(|node| {
+            self.topology.neighbours(*node, &others) < neighbours
+                && (!self.full.contains(node) || self.full.contains(&from))
+        });
+        let (.., to) = better.map(|node| self.rank(node, &others)).min()?;
+        Some((from, to))
+    }
+
+    /// Moves one replica from the heaviest node to the lightest, if that evens things out. Where zones forbid it, other
+    /// pairs are tried.
+    fn even_out_once(&mut self, plan: &mut [Vec<NodeId>], weight: usize) -> bool {
+        let mut held = BTreeMap::<(usize, NodeId), Vec<usize>>::new();
+        for (index, replicas) in plan.iter().enumerate() {
+            for node in replicas {
+                let key = (self.replicas[node], *node);
+                held.entry(key).or_default().push(index);
+            }
+        }
+        let takers = self.spare_nodes(&[]).filter(|id| !self.full.contains(id));
+        let takers = BTreeSet::from_iter(takers.map(|node| (self.replicas[&node], node)));
+        let choices = match self.topology.zones.is_empty() {
+            true => 1,
+            false => usize::MAX,
+        };
+        for ((most, from), partitions) in held.into_iter().rev().take(choices) {
+            let lighter = takers.iter().take_while(|(least, _)| most > least + weight);
+            for (_, to) in lighter.take(choices) {
+                let mut partitions = partitions.iter().copied();
+                if let Some(index) = partitions.find(|at| self.may_move(&plan[*at], from, *to)) {
+                    self.shift(&mut plan[index], from, *to, weight);
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    /// Whether the partition would be spread over zones no worse than it is.
+    fn may_move(&self, replicas: &[NodeId], from: NodeId, to: NodeId) -> bool {
+        let others = without(replicas, from);
+        let neighbours = |node| self.topology.neighbours(node, &others);
+        !replicas.contains(&to) && neighbours(to) <= neighbours(from)
+    }
+
+    /// The nodes that may get a further replica of a partition.
+    fn spare_nodes(&self, replicas: &[NodeId]) -> impl Iterator<Item = NodeId> {
+        let nodes = self.replicas.keys().copied();
+        nodes.filter(move |node| !replicas.contains(node) && !self.topology.avoids(*node))
+    }
+
+    fn shift(&mut self, replicas: &mut [NodeId], from: NodeId, to: NodeId, weight: usize) {
+        let moved = replicas.iter_mut().filter(|node| **node == from);
+        moved.for_each(|node| *node = to);
+        self.replicas
+            .entry(from)
+            .and_modify(|sum| *sum = sum.saturating_sub(weight));
+        self.replicas.entry(to).and_modify(|sum| *sum += weight);
+    }
+}
+
+fn without(replicas: &[NodeId], node: NodeId) -> Vec<NodeId> {
+    let others = replicas.iter().copied();
+    others.filter(|other| *other != node).collect()
 }
 
 /// Rotates lists so that each node is preferred about equally often.

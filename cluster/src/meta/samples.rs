@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use roost_model::document::{Ceilings, DocumentKey};
 use roost_model::{ETag, HubConfiguration, HubName, Level, NodeId, UnitId};
 
-use super::{HubSettings, MetaCommand, MetaState, NewUnit};
+use super::{HubSettings, MetaCommand, MetaState, NewUnit, TopologyCommand};
 use crate::control::hub_admin::new_cluster_key;
 
 /// A hub with three replicas and one random key.
@@ -58,6 +58,40 @@ pub(crate) fn with_spare_nodes() -> MetaState {
             .unwrap();
     }
     state
+}
+
+/// A new cluster with one hub, and a node for each name of a zone. An empty name stands for no zone.
+pub(crate) fn in_zones(zones: &[&str], partitions: u16) -> MetaState {
+    let mut state = MetaState {
+        level: Level::NEWEST,
+        cluster_key: Some(new_cluster_key()),
+        ..MetaState::default()
+    };
+    let nodes = (1..=zones.len() as u64).map(|id| (NodeId(id), format!("10.0.0.{id}:7600")));
+    let form = MetaCommand::Form {
+        cluster: 7,
+        nodes: nodes.collect(),
+        unit: new_unit("hub0.local", partitions),
+    };
+    let healing = MetaCommand::Topology(TopologyCommand::InitializeHealing);
+    let zones = (1..).zip(zones).map(|(node, zone)| set_zone(node, zone));
+    for command in [form, healing].into_iter().chain(zones) {
+        state.try_apply(command).unwrap();
+    }
+    state
+}
+
+pub(crate) fn set_zone(node: u64, zone: &str) -> MetaCommand {
+    MetaCommand::Topology(TopologyCommand::SetZone(NodeId(node), zone.parse().ok()))
+}
+
+/// These nodes, and no others, have been away for the healing delay.
+pub(crate) fn evacuate(ids: &[u64]) -> MetaCommand {
+    MetaCommand::Topology(TopologyCommand::Evacuate {
+        overdue: nodes(ids),
+        down: nodes(ids),
+        no_room: BTreeSet::new(),
+    })
 }
 
 pub(crate) fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {

@@ -8,6 +8,7 @@ mod layout;
 mod moves;
 mod restores;
 mod routing;
+mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,6 +27,7 @@ use super::documents::Documents;
 use super::outcome::{MetaOutcome, MetaRejection};
 use super::records::{AddressRecord, Move, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
+use super::topology::Topology;
 use crate::ids::FIRST_UNIT;
 use crate::meta::start::Start;
 
@@ -66,6 +68,8 @@ pub struct MetaState {
     pub first_events: BTreeMap<UnitId, SequenceNumber>,
     /// The numbers of hubs that are being restored.
     pub restores: BTreeMap<UnitId, Reservation>,
+    /// Zones and self-healing.
+    pub topology: Topology,
 }
 
 /// One node of the cluster.
@@ -175,6 +179,7 @@ impl MetaState {
                 return self.change_document(unit, key, bytes, read);
             }
             MetaCommand::Restore(step) => return self.change_restore(step),
+            MetaCommand::Topology(change) => return self.change_topology(change),
         }
         Ok(MetaOutcome::Done)
     }
@@ -230,6 +235,9 @@ impl MetaState {
             Some(_) => return Err(MetaRejection::NodeIdUsed(node)),
             None => {
                 self.nodes.insert(node, NodeRecord::new(address));
+                if !self.topology.zones.is_empty() {
+                    self.topology.joining.insert(node);
+                }
                 self.place();
             }
         }
@@ -248,6 +256,7 @@ impl MetaState {
         }
         self.nodes.remove(&node);
         self.retired.insert(node);
+        self.topology.forget(node);
         self.abandon_restores(node);
         self.place();
         Ok(())

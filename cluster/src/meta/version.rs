@@ -8,7 +8,7 @@ use roost_model::codec::Version;
 
 /// Since 2 a hub has a configuration, with limits in it (see [`super::settings`]); since 3 starts have marks
 /// (see [`crate::meta::start`]); since 4 the state has a level; since 5 it may have further hubs; since 6 moves and
-/// addresses; since 7 routes; since 8 documents, and a row for each hub.
+/// addresses; since 7 routes; since 8 documents, zones, and a row for each hub.
 pub(crate) const VERSION: u8 = version_of(Level::NEWEST);
 
 /// In which version a cluster of a level writes its state, and proposes the commands of that level.

@@ -62,3 +62,20 @@ pub(crate) const SERVICE_STREAM: u8 = 16;
 
 /// Call or stream: one of another kind, for a hub other than the first. Since level 3.
 pub(crate) const HUB_ENVELOPE: u8 = 17;
+
+/// Whether elections, leases or reads wait for a call, so that it must not wait for the calls of the layer above.
+pub(crate) fn is_urgent_call(kind: u8) -> bool {
+    matches!(
+        kind,
+        VOTE | PRE_VOTE
+            | APPEND
+            | TRANSFER_LEADER
+            | LOST_LINK
+            | CONFIRM
+            | COMMIT_INDEXES
+            | LEAVING
+            | CLOCK
+            | ADDRESSES
+            | HISTORY
+    )
+}

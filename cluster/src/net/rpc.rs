@@ -13,12 +13,13 @@
 //! ```
 //!
 //! Guarantees:
-//! - Calls on one connection reach [`Acceptor::on_call`] in the order in which they were made;
-//!   a stream's messages arrive in order, each once, or the stream ends with an error.
+//! - Calls on one connection reach [`Acceptor::on_call`] in the order in which they were made, but for
+//!   [urgent](Acceptor::is_urgent_call) ones, which overtake the others; a stream's messages arrive in order, each once, or the stream ends with an error.
 //! - Nothing is retried: [`CallError::Unreachable`] means that the peer has not seen the call,
 //!   [`CallError::Closed`] and [`CallError::TimedOut`] that it may have.
 //! - Every queue is bounded. A stream's receiver that does not read stalls that stream only.
-//! - A link is down as soon as its connection breaks or stays silent for `dead_after`.
+//! - A link is down as soon as its connection breaks or stays silent for `dead_after`. Time in which this node
+//!   was late itself does not count.
 //! - Bytes that break the protocol end the connection they came on, and nothing else.
 
 mod acceptor;

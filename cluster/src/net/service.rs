@@ -11,7 +11,7 @@ pub type Reply = Box<dyn FnOnce(Result<Bytes, Refused>) + Send>;
 
 /// The layer above, as the receiver of one hub's messages from other nodes.
 pub trait Service: Send + Sync + 'static {
-    /// A call. Runs on the link's reading task, in the order of arrival: it must not block, only
+    /// A call. Runs on the runtime that launched the cluster, in the order of arrival: it must not block, only
     /// queue or spawn.
     fn call(&self, from: NodeId, payload: Bytes, reply: Reply);
 

@@ -233,6 +233,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         let away = |node: &&NodeId| **node != shared.me && !shared.network.is_up(**node);
         metrics::nodes_down(meta.nodes.keys().filter(away).count());
+        metrics::lateness(shared.network.lateness().recent(), shared.lateness.recent());
         for (id, record) in &meta.units {
             if let Some(unit) = shared.unit(*id) {
                 measure_hub(&shared, &unit, record);

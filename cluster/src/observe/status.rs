@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::hub::Hub;
 use crate::ids::{META_GROUP, list_nodes, partition_group};
-use crate::meta::{MetaState, MovePhase, UnitRecord};
+use crate::meta::{Healing, MetaState, MovePhase, UnitRecord};
 use crate::time::TimeSource;
 
 /// The cluster as one node sees it.
@@ -39,6 +39,8 @@ pub struct ClusterStatus {
     pub level: u8,
     /// The highest level that the answering node's release knows.
     pub newest_level: u8,
+    /// The setting for self-healing.
+    pub healing: Healing,
     /// Empty when every node is there and every partition of every hub has all its replicas.
     pub problems: Vec<String>,
     /// Warnings that are no failure yet.
@@ -71,6 +73,10 @@ pub struct NodeStatus {
     pub release: Option<String>,
     /// The free space on the disk of its data; null when it has not told.
     pub free_bytes: Option<u64>,
+    /// Its rack or site; null when it names none.
+    pub zone: Option<String>,
+    /// Whether it stayed away for the healing delay, and has not been back for as long.
+    pub evacuated: bool,
 }
 
 /// One hub.
@@ -235,6 +241,8 @@ impl Hub {
             needed: None,
             release: None,
             free_bytes: None,
+            zone: meta.topology.zones.get(node).map(ToString::to_string),
+            evacuated: meta.topology.evacuated.contains(node),
         });
         let mut status = ClusterStatus {
             name: shared.config.name.clone(),
@@ -252,6 +260,7 @@ impl Hub {
             clock: clocks.source,
             level: meta.level.0,
             newest_level: shared.config.newest_level.0,
+            healing: meta.topology.healing(),
             problems: Vec::new(),
             notes: Vec::new(),
         };

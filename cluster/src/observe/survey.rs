@@ -12,6 +12,7 @@ use crate::control::removal::{Led, check_dispensable};
 use crate::hub::Hub;
 use crate::ids::partition_group;
 use crate::meta::MetaState;
+use crate::observe::redundancy::Findings;
 use crate::observe::status::{ClusterStatus, NodeStatus};
 
 /// Seconds by which a clock may be off without a word.
@@ -62,6 +63,9 @@ impl Hub {
                 ))
             }));
         status.notes = notes(&status);
+        let findings = Findings::at(shared, &meta);
+        status.problems.extend(findings.problems);
+        status.notes.extend(findings.notes);
         nodes::add_reports(&mut status, &meta, &reports);
         status
     }
@@ -194,6 +198,8 @@ mod tests {
             needed: None,
             release: None,
             free_bytes: None,
+            zone: None,
+            evacuated: false,
         };
         let partition = PartitionStatus {
             id: 0,
@@ -220,6 +226,7 @@ mod tests {
             clock: TimeSource::Agreed,
             level: 2,
             newest_level: 2,
+            healing: Default::default(),
             problems: vec![],
             notes: vec![],
         }

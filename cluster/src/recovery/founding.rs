@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::RecoveryError;
 use crate::ids::{META_GROUP, partition_group};
-use crate::meta::{MetaMachine, MetaState, NodeRecord};
+use crate::meta::{MetaMachine, MetaState, NodeRecord, Topology};
 use crate::replica::raft::encoding::voters_bytes;
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::storage::{self, LOG, STATE, switch};
@@ -114,6 +114,7 @@ fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
         restores: Default::default(),
         moving: None,
         usage: Default::default(),
+        topology: Topology::with_healing(hubs.topology.healing),
         ..hubs
     };
     state

@@ -13,7 +13,7 @@ use crate::backup::HubRecord;
 use crate::config::ClusterSettings;
 use crate::control::hub_admin::new_cluster_key;
 use crate::ids::partition_group;
-use crate::meta::{AddressCommand, MetaCommand, MetaRejection, MetaState};
+use crate::meta::{AddressCommand, Healing, MetaCommand, MetaRejection, MetaState, Topology};
 use crate::replica::storage::{LOG, STATE, switch};
 
 /// A restore that is under way. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
@@ -81,6 +81,7 @@ impl Restore {
         let mut state = MetaState {
             // Else the first hub's owner would have rights over the others.
             cluster_key: (hubs.len() > 1).then(new_cluster_key),
+            topology: Topology::with_healing(Some(Healing::ON)),
             ..MetaState::default()
         };
         for (hub, partitions) in hubs {

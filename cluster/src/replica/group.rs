@@ -197,14 +197,25 @@ impl Group {
             Some(position) => position,
             None => self.first_position(view.term).await?,
         };
+        if !self.is_confirmed(&view).await {
+            return None;
+        }
+        self.applied(position).await
+    }
+
+    /// Whether a majority of the voters stands by this leadership, at some moment after the call.
+    pub(crate) async fn is_confirmed(&self, view: &LeadershipView) -> bool {
         let claim = Claim {
             group: self.id,
             term: view.term,
         };
-        if !self.confirmer.is_confirmed(claim, &view.voters).await {
-            return None;
-        }
-        self.applied(position).await
+        self.confirmer.is_confirmed(claim, &view.voters).await
+    }
+
+    /// The index of the last entry that this replica has applied.
+    pub(crate) fn applied_index(&self) -> Option<u64> {
+        let applied = self.raft.metrics().borrow_watched().last_applied;
+        applied.map(|applied| applied.index)
     }
 
     /// This replica's view of its leadership; none if it does not take itself for the leader.
@@ -216,8 +227,7 @@ impl Group {
 
     /// Waits until this replica has applied the log up to a place. None when it has stopped.
     pub(crate) async fn applied(&self, position: u64) -> Option<()> {
-        let applied = self.raft.metrics().borrow_watched().last_applied;
-        if applied.is_some_and(|applied| applied.index >= position) {
+        if self.applied_index() >= Some(position) {
             return Some(());
         }
         let wait = self.raft.wait(None);

@@ -9,6 +9,9 @@
 //! no other leader had been elected when it asked. So everything that was acknowledged before stands in the
 //! leader's log, up to the place that it names. One question for all partitions of a leader is enough, where
 //! asking it to read would take a second one, to others, whether it leads still.
+//!
+//! Where the two are no majority (the asker is a learner, or there are five replicas), the leader asks its voters before it
+//! answers, as for a read of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,6 +32,8 @@ use crate::replica::partition::PartitionHandle;
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
+/// A replica that lacks more entries is not waited for: it is new, or was away.
+const MAX_LAG: u64 = 1024;
 
 /// Up to where a group's log was committed when its leader was asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -95,18 +100,23 @@ impl Shared {
             if !self.server.confirms(group.id, leader, commit.term) {
                 return None;
             }
+            if group.applied_index()? + MAX_LAG < commit.index {
+                return None;
+            }
             group.applied(commit.index).await?;
         }
         Some(())
     }
 
     /// How far the replicas of `asker` must be to show what is acknowledged. None for a group that this node
-    /// does not lead, or in which the two of them are no majority.
+    /// does not lead, or whose majority does not confirm that it does.
     async fn commit_index(&self, group: &Group, asker: NodeId) -> Option<CommitIndex> {
         let view = group.leadership_view().await?;
         let both = BTreeSet::from([self.me.get(), asker.get()]);
-        is_majority(&view.voters, &both).then_some(())?;
         let index = view.position?;
+        if !is_majority(&view.voters, &both) && !group.is_confirmed(&view).await {
+            return None;
+        }
         Some(CommitIndex {
             term: view.term,
             index,

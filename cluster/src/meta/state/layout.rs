@@ -61,6 +61,7 @@ impl MetaState {
             hubs.documents.encode(encoder)?;
             self.first_events.encode(encoder)?;
             self.restores.encode(encoder)?;
+            self.topology.encode(encoder)?;
         }
         Ok(())
     }
@@ -86,6 +87,7 @@ impl Decode<Version> for MetaState {
             documents: decode_since(Level::DOCUMENTS, decoder)?,
             first_events: decode_since(Level::DOCUMENTS, decoder)?,
             restores: decode_since(Level::DOCUMENTS, decoder)?,
+            topology: decode_since(Level::DOCUMENTS, decoder)?,
         })
     }
 }

@@ -177,7 +177,7 @@ impl MetaState {
     }
 
     fn no_load(&self) -> Load {
-        Load::new(self.nodes.keys().copied(), self.usage.full.clone())
+        Load::new(self.nodes.keys().copied(), self.usage.full.clone()).within(self.topology.clone())
     }
 
     /// Fits every placement to the nodes there are. Confined hubs have less choice and come first; each hub is planned

@@ -8,6 +8,7 @@ mod addresses;
 mod configuration;
 mod hubs;
 mod moves;
+mod topology;
 
 fn settings() -> HubSettings {
     let name = HubName::parse("hub.local").unwrap();

@@ -23,6 +23,11 @@ pub trait Acceptor: Send + Sync + 'static {
 
     /// A peer opened a stream. Dropping it resets it.
     fn on_stream(&self, from: NodeId, kind: u8, header: Bytes, stream: Stream);
+
+    /// Whether calls of a kind, made or received, overtake other traffic and have a call window of their own.
+    fn is_urgent_call(&self, _kind: u8) -> bool {
+        false
+    }
 }
 
 /// Answers one call, from any thread, whenever. Dropped unused, it refuses the call with

@@ -37,8 +37,10 @@ pub(crate) struct Connection {
     next_call: AtomicU64,
     /// Credit for calls that wait for their answers.
     unanswered: Semaphore,
+    urgent_unanswered: Semaphore,
     call_window: u32,
     pub(super) slots: Arc<Slots>,
+    pub(super) urgent_slots: Arc<Slots>,
     pub(super) acceptor: Option<Arc<dyn Acceptor>>,
     receive_window: u32,
     send_window: u32,
@@ -88,8 +90,10 @@ impl Connection {
             streams: Table::new(),
             next_call: AtomicU64::new(1),
             unanswered: Semaphore::new(call_window as usize),
+            urgent_unanswered: Semaphore::new(call_window as usize),
             call_window,
             slots: Slots::new(call_window as usize * 2),
+            urgent_slots: Slots::new(call_window as usize * 2),
             acceptor,
             receive_window,
             send_window: hello.window,
@@ -121,10 +125,15 @@ impl Connection {
     }
 
     /// Calls the peer. The payload's size was checked.
-    pub(crate) async fn call(&self, kind: u8, payload: Bytes) -> Result<Bytes, CallError> {
+    pub(crate) async fn call(
+        &self,
+        kind: u8,
+        payload: Bytes,
+        is_urgent: bool,
+    ) -> Result<Bytes, CallError> {
         // Both waits are first come first served. tokio's cooperative budget would break that:
         // it suspends futures that need not wait, and wakes them in reverse.
-        let (pending, answer) = unconstrained(self.queue_call(kind, payload)).await?;
+        let (pending, answer) = unconstrained(self.queue_call(kind, payload, is_urgent)).await?;
         let answer = answer.await;
         drop(pending);
         Ok(answer.map_err(|_| CallError::Closed)??)
@@ -134,13 +143,18 @@ impl Connection {
         &self,
         kind: u8,
         payload: Bytes,
+        is_urgent: bool,
     ) -> Result<(Pending<'_>, oneshot::Receiver<Answer>), CallError> {
         let cost = call_cost(payload.len(), self.call_window);
-        let credit = self.unanswered.acquire_many(cost).await;
+        let window = match is_urgent {
+            true => &self.urgent_unanswered,
+            false => &self.unanswered,
+        };
+        let credit = window.acquire_many(cost).await;
         let credit = credit.map_err(|_| CallError::Unreachable)?;
         let room = self
             .outbox
-            .room(payload.len())
+            .room(payload.len(), is_urgent)
             .await
             .map_err(|_| CallError::Unreachable)?;
         let id = self.next_call.fetch_add(1, Ordering::Relaxed);
@@ -190,10 +204,18 @@ impl Connection {
             Err(refused) => Frame::new(FrameKind::Reply, 1, id, refused.encode()),
         };
         slot.grow(frame.payload.len());
-        self.queue(frame, Hold::Answer(slot));
+        let is_urgent = slot.is_of(&self.urgent_slots);
+        self.queue(
+            frame,
+            Hold::Answer {
+                _slot: slot,
+                is_urgent,
+            },
+        );
     }
 
-    /// Opens a stream. The header's size was checked.
+    /// Opens a stream. The header's size was checked. Every open is urgent, so that ids rise on the wire and no message
+    /// overtakes the open of its stream.
     pub(crate) async fn open(
         self: &Arc<Self>,
         kind: u8,
@@ -201,7 +223,7 @@ impl Connection {
     ) -> Result<Stream, CallError> {
         let room = self
             .outbox
-            .room(header.len())
+            .room(header.len(), true)
             .await
             .map_err(|_| CallError::Unreachable)?;
         let mut streams = self.streams.lock();
@@ -284,6 +306,7 @@ impl Connection {
             std::mem::take(&mut table.entries)
         };
         self.unanswered.close();
+        self.urgent_unanswered.close();
         self.outbox.close();
         drop(calls);
         streams.values().for_each(|stream| stream.close());

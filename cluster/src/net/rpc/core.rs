@@ -19,6 +19,7 @@ use super::hello::{Hello, LinkLane, MIN_WINDOW};
 use super::identity::ClusterIdentity;
 use super::link::Link;
 use super::options::NetworkOptions;
+use crate::lateness::Lateness;
 use crate::net::transport::Transport;
 
 pub(crate) struct Core {
@@ -29,6 +30,7 @@ pub(crate) struct Core {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acceptor: Arc<dyn Acceptor>,
     pub(crate) board: Board,
+    pub(crate) lateness: Lateness,
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// The connections that peers dialed, one per peer and lane.
     pub(crate) accepted: Mutex<BTreeMap<(NodeId, LinkLane), Arc<Connection>>>,
@@ -66,6 +68,7 @@ impl Core {
             transport,
             acceptor,
             board: Board::new(),
+            lateness: Lateness::default(),
             peers: RwLock::default(),
             accepted: Mutex::default(),
             certificates: Mutex::default(),

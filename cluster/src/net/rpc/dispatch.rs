@@ -38,7 +38,11 @@ impl Connection {
 
     fn on_call(self: &Arc<Self>, frame: Frame) -> Result<(), Violation> {
         let acceptor = self.acceptor_for(frame.kind)?;
-        match self.slots.enter(frame.payload.len()) {
+        let slots = match acceptor.is_urgent_call(frame.detail) {
+            true => &self.urgent_slots,
+            false => &self.slots,
+        };
+        match slots.enter(frame.payload.len()) {
             Some(slot) => {
                 let reply = Responder::to_peer(self.clone(), frame.id, slot);
                 acceptor.on_call(self.peer(), frame.detail, frame.payload, reply);

@@ -228,6 +228,7 @@ impl Link {
             decoder,
             options.ping_every,
             options.dead_after,
+            &core.lateness,
         )
         .await;
         self.set(State::Down);

@@ -134,6 +134,7 @@ async fn serve(core: &Arc<Core>, serving: Serving) {
         greeted.decoder,
         ping_every,
         dead_after,
+        &core.lateness,
     ));
     let ended = tokio::select! {
         ended = &mut running => ended,

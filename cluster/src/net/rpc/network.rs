@@ -23,6 +23,7 @@ use super::link::Link;
 use super::options::NetworkOptions;
 use super::stream::Stream;
 use super::{listener, metrics};
+use crate::lateness::Lateness;
 use crate::net::transport::{Transport, not_after};
 
 /// Reaches the other nodes. Cheap to clone; when the last clone is dropped, all connections are
@@ -50,6 +51,9 @@ impl Network {
     ) -> Network {
         let core = Arc::new(Core::new(me, transport, acceptor, options));
         core.tasks.spawn(listener::listen(core.clone()));
+        let measuring = core.lateness.clone().measure();
+        core.tasks
+            .spawn(core.stop.clone().run_until_cancelled_owned(measuring));
         let stop = core.stop.clone().drop_guard();
         Network {
             inner: Arc::new(Inner { core, _stop: stop }),
@@ -59,6 +63,11 @@ impl Network {
     /// This node.
     pub fn me(&self) -> NodeId {
         self.inner.core.me
+    }
+
+    /// How late the timers are of the runtime on which the links run.
+    pub(crate) fn lateness(&self) -> &Lateness {
+        &self.inner.core.lateness
     }
 
     /// The CAs that nodes' certificates are below; none where nodes have no certificates.
@@ -152,7 +161,8 @@ impl Network {
         let called = async {
             check(&payload)?;
             let connection = self.link(to, LinkLane::Control)?.connection().await?;
-            connection.call(kind, payload).await
+            let is_urgent = self.inner.core.acceptor.is_urgent_call(kind);
+            connection.call(kind, payload, is_urgent).await
         };
         let answer = timeout(deadline, called)
             .await

@@ -3,6 +3,9 @@
 //! Frames that local callers make (calls, opens, data) first take room, and wait for it. Answers
 //! are bounded by the calls they answer. The rest (pings, credit, resets) is small and follows
 //! from what the peer sent; a peer that causes it but does not read is cut off.
+//!
+//! Urgent frames (Raft's, pings, credit) have room of their own and are written first, so that the traffic of clients
+//! delays them by one batch at most.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,13 +13,18 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-use super::frame::{Frame, HEAD};
+use super::frame::{Frame, FrameKind, HEAD};
 use super::slots::Slot;
 
 /// Frames without a bound of their own that may wait.
 const MAX_SIGNALS: usize = 64 * 1024;
 /// A frame's cost besides its payload.
 const OVERHEAD: usize = HEAD + 50;
+/// A batch takes in no more ordinary frames once it has this many bytes of them.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// An idle connection keeps memory for no more frames than this.
+pub(super) const KEPT_FRAMES: usize = 512;
 
 /// A bounded queue of frames.
 #[derive(Debug)]
@@ -24,11 +32,13 @@ pub(crate) struct Outbox {
     queue: Mutex<Queue>,
     filled: Notify,
     room: Arc<Semaphore>,
+    urgent_room: Arc<Semaphore>,
     capacity: u32,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
+    urgent: VecDeque<Outbound>,
     frames: VecDeque<Outbound>,
     signals: usize,
     closed: bool,
@@ -43,11 +53,16 @@ pub(crate) struct Outbound {
 
 /// Released when the writer has taken the frame.
 #[derive(Debug)]
-#[expect(dead_code, reason = "held for their drop")]
 pub(crate) enum Hold {
     Signal,
-    Room(OwnedSemaphorePermit),
-    Answer(Slot),
+    Room {
+        _permit: OwnedSemaphorePermit,
+        is_urgent: bool,
+    },
+    Answer {
+        _slot: Slot,
+        is_urgent: bool,
+    },
 }
 
 /// Why a frame was not queued.
@@ -68,27 +83,31 @@ impl Outbox {
             queue: Mutex::default(),
             filled: Notify::new(),
             room: Arc::new(Semaphore::new(capacity as usize)),
+            urgent_room: Arc::new(Semaphore::new(capacity as usize)),
             capacity,
         }
     }
 
     /// Waits, first come first served, until a frame with such a payload may be queued.
-    pub(crate) async fn room(&self, payload: usize) -> Result<Hold, PushError> {
-        let room = self
-            .room
-            .clone()
-            .acquire_many_owned(self.cost(payload))
-            .await;
-        room.map(Hold::Room).map_err(|_| PushError::Closed)
+    pub(crate) async fn room(&self, payload: usize, is_urgent: bool) -> Result<Hold, PushError> {
+        let room = self.semaphore(is_urgent);
+        let permit = room.acquire_many_owned(self.cost(payload)).await;
+        let _permit = permit.map_err(|_| PushError::Closed)?;
+        Ok(Hold::Room { _permit, is_urgent })
     }
 
     /// The same without waiting; `None` when there is no room now.
-    pub(crate) fn try_room(&self, payload: usize) -> Option<Hold> {
-        self.room
-            .clone()
-            .try_acquire_many_owned(self.cost(payload))
-            .ok()
-            .map(Hold::Room)
+    pub(crate) fn try_room(&self, payload: usize, is_urgent: bool) -> Option<Hold> {
+        let room = self.semaphore(is_urgent);
+        let _permit = room.try_acquire_many_owned(self.cost(payload)).ok()?;
+        Some(Hold::Room { _permit, is_urgent })
+    }
+
+    fn semaphore(&self, is_urgent: bool) -> Arc<Semaphore> {
+        match is_urgent {
+            true => self.urgent_room.clone(),
+            false => self.room.clone(),
+        }
     }
 
     /// A frame may exceed the whole queue: it then waits until the queue is empty.
@@ -109,8 +128,15 @@ impl Outbox {
             }
             queue.signals += 1;
         }
-        queue.frames.push_back(Outbound { frame, hold });
-        let was_empty = queue.frames.len() == 1;
+        let is_urgent = match hold {
+            Hold::Signal => matches!(frame.kind, FrameKind::Ping | FrameKind::Credit),
+            Hold::Room { is_urgent, .. } | Hold::Answer { is_urgent, .. } => is_urgent,
+        };
+        let was_empty = queue.urgent.is_empty() && queue.frames.is_empty();
+        match is_urgent {
+            true => queue.urgent.push_back(Outbound { frame, hold }),
+            false => queue.frames.push_back(Outbound { frame, hold }),
+        }
         drop(queue);
         if was_empty {
             self.filled.notify_one();
@@ -123,11 +149,22 @@ impl Outbox {
         self.filled.notified().await;
     }
 
-    /// Moves everything queued to `batch`, which is empty; false if there was nothing.
+    /// Moves all urgent frames and the first others to `batch`, which is empty; false if there was nothing.
     pub(crate) fn take(&self, batch: &mut VecDeque<Outbound>) -> bool {
         let mut queue = self.queue.lock();
-        std::mem::swap(&mut queue.frames, batch);
-        queue.signals = 0;
+        std::mem::swap(&mut queue.urgent, batch);
+        let mut bytes = 0;
+        while bytes < BATCH_BYTES
+            && let Some(next) = queue.frames.pop_front()
+        {
+            bytes += OVERHEAD + next.frame.payload.len();
+            batch.push_back(next);
+        }
+        if queue.frames.is_empty() {
+            queue.frames.shrink_to(KEPT_FRAMES);
+        }
+        let is_signal = |one: &&Outbound| matches!(one.hold, Hold::Signal);
+        queue.signals -= batch.iter().filter(is_signal).count();
         !batch.is_empty()
     }
 
@@ -136,9 +173,13 @@ impl Outbox {
         let dropped = {
             let mut queue = self.queue.lock();
             queue.closed = true;
-            std::mem::take(&mut queue.frames)
+            (
+                std::mem::take(&mut queue.urgent),
+                std::mem::take(&mut queue.frames),
+            )
         };
         self.room.close();
+        self.urgent_room.close();
         drop(dropped);
     }
 }
@@ -146,7 +187,6 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::rpc::frame::FrameKind;
 
     fn frame() -> Frame {
         Frame::signal(FrameKind::Ping, 0)
@@ -155,14 +195,35 @@ mod tests {
     #[tokio::test]
     async fn room_comes_back_when_the_writer_is_done_with_a_frame() {
         let outbox = Outbox::new(1000);
-        let hold = outbox.room(5000).await.unwrap();
+        let hold = outbox.room(5000, false).await.unwrap();
         outbox.push(frame(), hold).unwrap();
-        assert!(outbox.try_room(0).is_none());
+        assert!(outbox.try_room(0, false).is_none());
         let mut batch = VecDeque::new();
         assert!(outbox.take(&mut batch));
-        assert!(outbox.try_room(0).is_none(), "not written yet");
+        assert!(outbox.try_room(0, false).is_none(), "not written yet");
         batch.clear();
-        assert!(outbox.try_room(0).is_some());
+        assert!(outbox.try_room(0, false).is_some());
+    }
+
+    #[test]
+    fn urgent_frames_find_room_in_a_full_queue_and_are_written_first() {
+        let outbox = Outbox::new(1 << 20);
+        let push = |id, bytes: usize, is_urgent| {
+            let hold = outbox.try_room(bytes, is_urgent)?;
+            let frame = Frame::new(FrameKind::Data, 0, id, vec![0; bytes].into());
+            outbox.push(frame, hold).ok()
+        };
+        let take = || {
+            let mut batch = VecDeque::new();
+            outbox.take(&mut batch);
+            Vec::from_iter(batch.iter().map(|one| one.frame.id))
+        };
+        (1..=3).for_each(|id| push(id, BATCH_BYTES, false).unwrap());
+        assert!(push(4, BATCH_BYTES, false).is_none());
+        push(5, BATCH_BYTES, true).unwrap();
+        assert_eq!(take(), [5, 1]);
+        outbox.push(frame(), Hold::Signal).unwrap();
+        assert_eq!(take(), [0, 2]);
     }
 
     #[test]
@@ -180,10 +241,10 @@ mod tests {
     #[tokio::test]
     async fn closing_fails_those_who_wait() {
         let outbox = Arc::new(Outbox::new(1000));
-        let hold = outbox.room(1000).await.unwrap();
+        let hold = outbox.room(1000, false).await.unwrap();
         let waiting = tokio::spawn({
             let outbox = outbox.clone();
-            async move { outbox.room(1).await.map(|_| ()) }
+            async move { outbox.room(1, false).await.map(|_| ()) }
         });
         tokio::task::yield_now().await;
         outbox.close();

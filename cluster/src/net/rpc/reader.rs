@@ -14,6 +14,7 @@ use super::connection::Connection;
 use super::frame::Decoder;
 use super::violation::Violation;
 use super::{metrics, writer};
+use crate::lateness::Lateness;
 use crate::net::transport::ByteStream;
 
 /// Bytes that one read may bring.
@@ -68,6 +69,7 @@ pub(crate) async fn run(
     decoder: Decoder,
     ping_every: Duration,
     dead_after: Duration,
+    lateness: &Lateness,
 ) -> Ended {
     metrics::connection_opened(connection.lane());
     let _close = CloseOnDrop(connection.clone());
@@ -83,7 +85,7 @@ pub(crate) async fn run(
     let mut writing = AbortOnDropHandle::new(writing);
     let mut written = None;
     let mut ended = tokio::select! {
-        ended = read(connection, &mut incoming, decoder, dead_after) => ended,
+        ended = read(connection, &mut incoming, decoder, dead_after, lateness) => ended,
         result = &mut writing => {
             written = Some(result);
             Ended::ByUs
@@ -124,9 +126,10 @@ async fn read(
     mut io: impl AsyncRead + Unpin,
     mut decoder: Decoder,
     dead_after: Duration,
+    lateness: &Lateness,
 ) -> Ended {
     let mut closed = pin!(connection.closed().cancelled());
-    let mut heard = Instant::now();
+    let (mut heard, mut late_before) = (Instant::now(), lateness.total());
     let mut silence = pin!(sleep_until(heard + dead_after));
     let mut bytes = 0;
     loop {
@@ -147,16 +150,17 @@ async fn read(
                 Ok(0) => return Ended::ByPeer,
                 Ok(read) => {
                     bytes = read as u64;
-                    heard = Instant::now();
+                    (heard, late_before) = (Instant::now(), lateness.total());
                 }
                 Err(error) => return error.into(),
             },
             // Set anew only when it fires: a read costs no timer.
             () = &mut silence => {
-                if heard.elapsed() >= dead_after {
+                let deadline = heard + dead_after + lateness.total().saturating_sub(late_before);
+                if Instant::now() >= deadline {
                     return Ended::Silent(dead_after);
                 }
-                silence.as_mut().reset(heard + dead_after);
+                silence.as_mut().reset(deadline);
             }
         }
     }

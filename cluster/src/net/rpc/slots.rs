@@ -53,6 +53,10 @@ impl Slots {
 // === impl Slot ===
 
 impl Slot {
+    pub(crate) fn is_of(&self, slots: &Arc<Slots>) -> bool {
+        Arc::ptr_eq(&self.slots, slots)
+    }
+
     /// Counts the answer, too.
     pub(crate) fn grow(&mut self, bytes: usize) {
         self.slots.used.fetch_add(bytes, Ordering::Relaxed);

@@ -12,7 +12,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::connection::Connection;
 use super::frame::{Frame, FrameKind, HEAD};
-use super::outbox::Outbound;
+use super::outbox::{KEPT_FRAMES, Outbound};
 
 /// Payloads up to this size are copied together; longer ones are written from where they are.
 const COPIED: usize = 8 * 1024;
@@ -20,7 +20,6 @@ const COPIED: usize = 8 * 1024;
 const CHUNK: usize = 64 * 1024;
 /// An idle connection keeps no more than this.
 const KEPT: usize = 16 * 1024;
-const KEPT_FRAMES: usize = 512;
 
 /// Runs until the connection is closed, of which the peer is told, or cannot be written.
 pub(crate) async fn write(

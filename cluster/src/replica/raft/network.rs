@@ -345,6 +345,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 .await
                 .map_err(rpc_error)?;
             let (mut sender, receiver) = stream.split();
+            sender.make_urgent();
             let feeder = tokio::spawn(async move {
                 let mut next = Some(first);
                 while let Some(request) = next {

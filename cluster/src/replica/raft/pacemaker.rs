@@ -5,7 +5,7 @@
 //! their heartbeats at once, so that they share flushes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use futures::FutureExt as _;
 use tokio::task::unconstrained;
@@ -15,19 +15,32 @@ use super::Raft;
 /// Beats without a request of its leader after which a replica watches its election timeout again. Leaders beat at
 /// the same rate, so one silent beat is normal.
 const QUIET_BEATS: u8 = 2;
+/// The same after this node was late: the leader's requests may still be unread, or its link may have to be dialed again.
+const QUIET_BEATS_AFTER_STALL: u8 = 6;
 
 /// Counts down the beats since a replica last accepted a request of its leader.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Pacemaker(Arc<AtomicU8>);
+pub(super) struct Pacemaker(Arc<Countdown>);
+
+#[derive(Debug, Default)]
+struct Countdown {
+    beats: AtomicU8,
+    /// One stall is excused for each contact, so that a node that is always late still elects.
+    may_excuse_stall: AtomicBool,
+}
 
 impl Pacemaker {
     /// Notes an accepted request, which has restarted the replica's election timeout.
     pub(super) fn note_leader_contact(&self) {
-        self.0.store(QUIET_BEATS, Ordering::Relaxed);
+        self.0.beats.store(QUIET_BEATS, Ordering::Relaxed);
+        self.0.may_excuse_stall.store(true, Ordering::Relaxed);
     }
 
     /// To be called once per heartbeat interval. Never waits.
-    pub(super) fn beat(&self, raft: &Raft) {
+    pub(super) fn beat(&self, raft: &Raft, was_late: bool) {
+        if was_late {
+            self.excuse_stall();
+        }
         let (leads, hears_leader) = (raft.is_leader(), self.count_beat());
         raft.runtime_config().tick(!leads && !hears_leader);
         if leads {
@@ -36,10 +49,19 @@ impl Pacemaker {
         }
     }
 
+    fn excuse_stall(&self) {
+        if self.0.may_excuse_stall.swap(false, Ordering::Relaxed) {
+            self.0
+                .beats
+                .store(QUIET_BEATS_AFTER_STALL, Ordering::Relaxed);
+        }
+    }
+
     /// Whether the leader was heard within the last [`QUIET_BEATS`].
     fn count_beat(&self) -> bool {
         let one_less = |left: u8| left.checked_sub(1);
         self.0
+            .beats
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
             .is_ok()
     }
@@ -58,5 +80,16 @@ mod tests {
             [(); 4].map(|()| pacemaker.count_beat()),
             [true, true, false, false]
         );
+    }
+
+    #[test]
+    fn a_stall_puts_the_election_off_once() {
+        let pacemaker = Pacemaker::default();
+        pacemaker.note_leader_contact();
+        let late_beats = (0..100).take_while(|_| {
+            pacemaker.excuse_stall();
+            pacemaker.count_beat()
+        });
+        assert_eq!(late_beats.count(), usize::from(QUIET_BEATS_AFTER_STALL));
     }
 }

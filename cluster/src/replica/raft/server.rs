@@ -7,10 +7,12 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes, BytesMut};
 use dashmap::DashMap;
 use futures::StreamExt as _;
+use futures::stream::FuturesOrdered;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
 use tokio::sync::Mutex;
+use tokio::task::unconstrained;
 use tokio::time::Instant;
 
 use super::Raft;
@@ -25,6 +27,7 @@ use super::snapshot::SnapshotData;
 use super::throttle::Throttle;
 use super::types::{LogId, TypeConfig};
 use crate::blocking;
+use crate::lateness::Lateness;
 use crate::metrics;
 use crate::net::message_kinds;
 use crate::net::refusal::{BEHIND, MALFORMED, NO_SUCH_GROUP, STOPPED, refused};
@@ -37,6 +40,9 @@ const IMPORT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Shorter append requests follow the log's end, and count against no rate limit.
 const CATCH_UP_BYTES: usize = 64 << 10;
+
+/// Requests of one append stream that may wait for the disk.
+const MAX_PIPELINED: usize = 64;
 
 /// The replicas that this node hosts, by group.
 #[derive(Clone, Default)]
@@ -100,11 +106,13 @@ impl RaftServer {
     }
 
     /// Drives the heartbeats and election timeouts of all replicas.
-    pub(crate) async fn pace_replicas(self, heartbeat: Duration) {
+    pub(crate) async fn pace_replicas(self, heartbeat: Duration, lateness: Lateness) {
         loop {
+            let late_before = lateness.total();
             tokio::time::sleep(heartbeat).await;
+            let was_late = lateness.total() >= late_before + heartbeat;
             for replica in self.groups.iter() {
-                replica.pacemaker.beat(&replica.raft);
+                replica.pacemaker.beat(&replica.raft, was_late);
             }
         }
     }
@@ -163,7 +171,7 @@ impl RaftServer {
             }
             message_kinds::APPEND => {
                 let request = append_request_from(message).map_err(malformed)?;
-                append(raft, request).await
+                Ok(append_result_bytes(&append(raft, request).await?))
             }
             message_kinds::TRANSFER_LEADER => {
                 let request = transfer_request_from(&mut message).map_err(malformed)?;
@@ -195,13 +203,34 @@ impl RaftServer {
         };
         let (mut sender, receiver) = stream.split();
         let requests = requests(receiver, self.throttle.clone(), move || rate_of(group));
-        let mut results = std::pin::pin!(raft.stream_append(requests));
-        while let Some(Ok(result)) = results.next().await {
-            if result.is_ok() {
-                pacemaker.note_leader_contact();
-            }
-            if sender.send(append_result_bytes(&result)).await.is_err() {
-                return;
+        let mut requests = std::pin::pin!(requests);
+        sender.make_urgent();
+        // `Raft::stream_append` does this in two tasks and wakes both for each request, which costs a second thread's
+        // wake-up.
+        let mut results = FuturesOrdered::new();
+        let mut is_open = true;
+        loop {
+            tokio::select! {
+                biased;
+                Some(result) = results.next() => {
+                    let Ok(result): Result<StreamAppendResult<TypeConfig>, Refused> = result else {
+                        break;
+                    };
+                    if result.is_ok() {
+                        pacemaker.note_leader_contact();
+                    }
+                    if sender.send(append_result_bytes(&result)).await.is_err() || result.is_err() {
+                        break;
+                    }
+                }
+                request = requests.next(), if is_open && results.len() < MAX_PIPELINED => {
+                    match request {
+                        // The cooperative budget could let a later request reach the replica first.
+                        Some(request) => results.push_back(unconstrained(append(&raft, request))),
+                        None => is_open = false,
+                    }
+                }
+                else => break,
             }
         }
         let _ = sender.finish().await;
@@ -324,13 +353,15 @@ async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Re
     Ok(vote_response_bytes(&response))
 }
 
-async fn append(raft: &Raft, request: AppendEntriesRequest<TypeConfig>) -> Result<Bytes, Refused> {
+async fn append(
+    raft: &Raft,
+    request: AppendEntriesRequest<TypeConfig>,
+) -> Result<StreamAppendResult<TypeConfig>, Refused> {
     use openraft::entry::RaftEntry as _;
     let prev = request.prev_log_id;
     let last = request.entries.last().map(|entry| entry.log_id()).or(prev);
     let response = raft.append_entries(request).await.map_err(stopped)?;
-    let result: StreamAppendResult<TypeConfig> = response.into_stream_result(prev, last);
-    Ok(append_result_bytes(&result))
+    Ok(response.into_stream_result(prev, last))
 }
 
 fn malformed(error: Malformed) -> Refused {

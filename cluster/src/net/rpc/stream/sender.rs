@@ -15,6 +15,7 @@ use crate::net::rpc::frame::{Frame, FrameKind};
 pub struct StreamSender {
     state: Arc<StreamState>,
     connection: Arc<Connection>,
+    is_urgent: bool,
 }
 
 /// Why a message was not sent at once.
@@ -32,7 +33,16 @@ pub enum TrySendError {
 
 impl StreamSender {
     pub(super) fn new(state: Arc<StreamState>, connection: Arc<Connection>) -> StreamSender {
-        StreamSender { state, connection }
+        StreamSender {
+            state,
+            connection,
+            is_urgent: false,
+        }
+    }
+
+    /// Lets the messages overtake other traffic of the connection. Call it before the first one.
+    pub(crate) fn make_urgent(&mut self) {
+        self.is_urgent = true;
     }
 
     /// Waits for credit and queues the message. Cancel-safe: a dropped call has sent nothing.
@@ -44,7 +54,11 @@ impl StreamSender {
         let cost = self.state.send_cost(message.len());
         let credit = self.state.credit().acquire_many(cost).await;
         let credit = credit.map_err(|_| self.state.send_error())?;
-        let room = self.connection.outbox().room(message.len()).await;
+        let room = self
+            .connection
+            .outbox()
+            .room(message.len(), self.is_urgent)
+            .await;
         let room = room.map_err(|_| StreamError::Closed)?;
         let frame = Frame::new(FrameKind::Data, 0, self.state.id(), message);
         self.connection
@@ -67,7 +81,11 @@ impl StreamSender {
             Err(TryAcquireError::NoPermits) => return Err(TrySendError::Full(message)),
             Err(TryAcquireError::Closed) => return Err(self.state.send_error().into()),
         };
-        let Some(room) = self.connection.outbox().try_room(message.len()) else {
+        let Some(room) = self
+            .connection
+            .outbox()
+            .try_room(message.len(), self.is_urgent)
+        else {
             return Err(TrySendError::Full(message));
         };
         let frame = Frame::new(FrameKind::Data, 0, self.state.id(), message);
@@ -87,7 +105,7 @@ impl StreamSender {
         let room = self
             .connection
             .outbox()
-            .room(0)
+            .room(0, self.is_urgent)
             .await
             .map_err(|_| StreamError::Closed)?;
         let ended = self.state.end(Direction::Outgoing, Ending::Finished);

@@ -1,0 +1,281 @@
+//! Self-healing: the meta leader gives the replicas of a node that stays away to other nodes.
+//!
+//! ```text
+//!            away for the delay, and lost by a majority of the meta voters
+//!  in use ─────────────────────────────────────────────────────────────────► evacuated
+//!     ▲                                                                          │ each replica goes to a spare
+//!     └───────────────────────── back for the same delay ────────────────────────┘ node with room, if there is one
+//! ```
+//!
+//! Only the placement changes; [`hosting`](crate::control::hosting) and [`membership`](crate::control::membership) follow
+//! it. The node stays a member of the cluster. The delay on the way back keeps replicas off a node that comes and goes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_model::{Level, NodeId, PartitionId, UnitId};
+use tokio::time::{Instant, sleep};
+
+use crate::control::bootstrap::announced;
+use crate::control::failover::is_lost_by_majority;
+use crate::control::hub_admin::HubAdminError;
+use crate::control::membership::leads;
+use crate::control::usage::NodeUsage;
+use crate::ids::list_nodes;
+use crate::meta::{Healing, MetaCommand, MetaOutcome, MetaState, TopologyCommand};
+use crate::metrics;
+use crate::replica::group::Group;
+use crate::shared::{Cluster, Shared};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often replicas that no node could take are tried again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// A node needs this much more room than the replicas have that it gets...
+const HEADROOM: f64 = 1.1;
+/// ...and must then still have this much free, or this share of a small disk.
+const RESERVE_BYTES: f64 = (1u64 << 30) as f64;
+const RESERVE_SHARE: f64 = 0.15;
+
+/// For how long each node has been away. Every node counts, so that a new meta leader need not begin again.
+#[derive(Debug, Default)]
+struct Absences(BTreeMap<NodeId, Duration>);
+
+// === impl Cluster ===
+
+impl Cluster {
+    /// The setting for self-healing.
+    pub fn healing(&self) -> Healing {
+        self.shared().meta_state().topology.healing()
+    }
+
+    /// Changes the parts of the setting that are given, and returns all of it.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], as before an upgrade is finished, or for a delay that [`Healing::check_delay`] refuses.
+    pub async fn set_healing(
+        &self,
+        enabled: Option<bool>,
+        after: Option<Duration>,
+    ) -> Result<Healing, HubAdminError> {
+        if let Some(Err(error)) = after.map(Healing::check_delay) {
+            return Err(HubAdminError::Impossible(error.to_string()));
+        }
+        self.change_hubs(MetaCommand::Topology(TopologyCommand::SetHealing {
+            enabled,
+            after_seconds: after.map(|after| after.as_secs()),
+        }))
+        .await?;
+        Ok(self.healing())
+    }
+}
+
+/// Tells the cluster this node's zone, as soon as its level allows.
+pub(crate) async fn report_zone(shared: Arc<Shared>) {
+    let (mut states, me) = (shared.meta_state.clone(), shared.me);
+    loop {
+        let meta = states.borrow_and_update().clone();
+        if meta.level >= Level::DOCUMENTS && announced(&shared) {
+            let is_known = meta.topology.zones.get(&me) == shared.zone.as_ref();
+            if is_known && !meta.topology.joining.contains(&me) {
+                return;
+            }
+            let report = TopologyCommand::SetZone(me, shared.zone.clone());
+            if !propose(&shared, report).await {
+                sleep(CHECK_INTERVAL).await;
+            }
+        } else if states.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Evacuates and readmits nodes while this node leads the meta group.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut absences = Absences::default();
+    let mut next_attempt = Instant::now();
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let meta = shared.meta_state();
+        absences.count(meta.nodes.keys().copied().filter(|id| !shared.reaches(*id)));
+        let Some(group) = shared.meta_group().filter(|group| leads(group)) else {
+            continue;
+        };
+        if readmit(&shared, &meta).await {
+            continue;
+        }
+        let healing = meta.topology.healing();
+        let due = &absences.at_least(healing.delay()) - &meta.topology.evacuated;
+        if healing.enabled && (!due.is_empty() || Instant::now() >= next_attempt) {
+            let overdue = lost_by_majority(&shared, group, due).await;
+            evacuate(&shared, &meta, overdue, absences.at_least(Duration::ZERO)).await;
+            next_attempt = Instant::now() + RETRY_INTERVAL;
+        }
+    }
+}
+
+/// Whether any node was due.
+async fn readmit(shared: &Shared, meta: &MetaState) -> bool {
+    let delay = meta.topology.healing().delay();
+    let is_back = |node: &NodeId| match *node == shared.me {
+        true => shared.started.elapsed() >= delay,
+        false => shared
+            .network
+            .up_since(*node)
+            .is_some_and(|since| since.elapsed() >= delay),
+    };
+    let back = BTreeSet::from_iter(meta.topology.evacuated.iter().copied().filter(is_back));
+    if back.is_empty() {
+        return false;
+    }
+    shared.record_usage().await;
+    if propose(shared, TopologyCommand::Readmit(back.clone())).await {
+        tracing::info!("readmitting {} after evacuation", list_nodes(back));
+    }
+    true
+}
+
+/// A broken link between two nodes that others reach moves nothing.
+async fn lost_by_majority(
+    shared: &Shared,
+    group: &Group,
+    nodes: BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
+    let ask = async |node: NodeId| {
+        is_lost_by_majority(shared, group, node)
+            .await
+            .then_some(node)
+    };
+    let answers = join_all(nodes.into_iter().map(ask)).await;
+    answers.into_iter().flatten().collect()
+}
+
+async fn evacuate(
+    shared: &Shared,
+    meta: &MetaState,
+    overdue: BTreeSet<NodeId>,
+    down: BTreeSet<NodeId>,
+) {
+    if overdue.is_empty() && down.is_disjoint(&meta.topology.evacuated) {
+        return;
+    }
+    let command = |no_room: &BTreeSet<NodeId>| TopologyCommand::Evacuate {
+        overdue: overdue.clone(),
+        down: down.clone(),
+        no_room: no_room.clone(),
+    };
+    let mut no_room = BTreeSet::new();
+    let mut copies = new_replicas(meta, command(&no_room));
+    if !copies.is_empty() {
+        let usage = shared.ask_usage(None).await;
+        while let Some(node) = overfilled(&copies, &usage) {
+            no_room.insert(node);
+            copies = new_replicas(meta, command(&no_room));
+        }
+    }
+    if (!overdue.is_empty() || !copies.is_empty()) && propose(shared, command(&no_room)).await {
+        metrics::replicas_healed(copies.len());
+        let evacuated = meta.topology.evacuated.intersection(&down).chain(&overdue);
+        tracing::warn!(
+            replicas = copies.len(),
+            "evacuating {}, away for longer than the healing delay",
+            list_nodes(evacuated.copied())
+        );
+    }
+}
+
+/// The replicas that a command would create.
+fn new_replicas(meta: &MetaState, change: TopologyCommand) -> Vec<(UnitId, PartitionId, NodeId)> {
+    let mut planned = meta.clone();
+    planned.apply(MetaCommand::Topology(change));
+    let mut copies = Vec::new();
+    for (unit, partition, _) in meta.placements() {
+        let present = meta.members(unit, partition);
+        let future = planned.members(unit, partition).into_iter();
+        let added = future.filter(|node| !present.contains(node));
+        copies.extend(added.map(|node| (unit, partition, node)));
+    }
+    copies
+}
+
+/// A node whose disk cannot take the replicas that it would get. Each is as large as its partition's largest.
+fn overfilled(
+    copies: &[(UnitId, PartitionId, NodeId)],
+    usage: &BTreeMap<NodeId, NodeUsage>,
+) -> Option<NodeId> {
+    let mut sizes = BTreeMap::<(UnitId, u16), f64>::new();
+    for replica in usage.values().flat_map(|node| &node.replicas) {
+        let size = sizes.entry((replica.unit, replica.partition)).or_default();
+        *size = size.max(replica.bytes);
+    }
+    let mut needed = BTreeMap::<NodeId, f64>::new();
+    for (unit, partition, node) in copies {
+        let size = sizes.get(&(*unit, partition.get())).copied();
+        *needed.entry(*node).or_default() += size.unwrap_or(0.0) * HEADROOM;
+    }
+    needed.into_iter().find_map(|(node, bytes)| {
+        let disk = usage.get(&node)?;
+        let reserve = RESERVE_BYTES.min(disk.disk_bytes * RESERVE_SHARE);
+        (disk.free_bytes < bytes + reserve).then_some(node)
+    })
+}
+
+/// Whether the change is made, and applied at this node. The callers look again later if it is not.
+async fn propose(shared: &Shared, change: TopologyCommand) -> bool {
+    match shared.propose_meta(MetaCommand::Topology(change)).await {
+        Ok(MetaOutcome::Revised(revision)) => {
+            shared.await_meta(|meta| meta.revision >= revision).await
+        }
+        Ok(MetaOutcome::Done | MetaOutcome::Rejected(_)) | Err(_) => false,
+    }
+}
+
+// === impl Absences ===
+
+impl Absences {
+    /// Adds one interval, however long it took: time in which this node stood still says nothing about others.
+    fn count(&mut self, away: impl Iterator<Item = NodeId>) {
+        let so_far = |node| self.0.get(&node).map(|time| *time + CHECK_INTERVAL);
+        let counted = away.map(|node| (node, so_far(node).unwrap_or_default()));
+        self.0 = counted.collect();
+    }
+
+    fn at_least(&self, delay: Duration) -> BTreeSet<NodeId> {
+        let long = self.0.iter().filter(|(_, time)| **time >= delay);
+        long.map(|(node, _)| *node).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::usage::ReplicaUsage;
+    use crate::meta::samples::nodes;
+
+    #[test]
+    fn an_absence_begins_anew_when_the_node_was_seen() {
+        let mut absences = Absences::default();
+        for away in [&[1, 2][..], &[1], &[1, 2], &[1, 2]] {
+            absences.count(nodes(away).into_iter());
+        }
+        assert_eq!(absences.at_least(Duration::ZERO), nodes(&[1, 2]));
+        assert_eq!(absences.at_least(2 * CHECK_INTERVAL), nodes(&[1]));
+    }
+
+    #[test]
+    fn a_node_gets_no_replicas_that_would_fill_its_disk() {
+        let node = |free_gigabytes: f64| NodeUsage {
+            free_bytes: free_gigabytes * 1e9,
+            disk_bytes: 100e9,
+            replicas: vec![ReplicaUsage {
+                bytes: 10e9,
+                ..ReplicaUsage::default()
+            }],
+        };
+        let copies = [(UnitId(0), PartitionId(0), NodeId(4))];
+        let with = |free| overfilled(&copies, &[(NodeId(4), node(free))].into());
+        assert_eq!(with(13.0), None);
+        assert_eq!(with(11.5), Some(NodeId(4)));
+    }
+}

@@ -1,0 +1,41 @@
+//! Hands the calls and streams of hubs from the consensus threads to the runtime of the layer above, in their order.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+
+/// Messages that may wait. The call window of each peer bounds their bytes.
+const CAPACITY: usize = 1 << 18;
+/// Messages that are dispatched before other tasks get a turn.
+const BATCH: usize = 1024;
+
+/// A bounded queue with one task that empties it. The task ends with the queue.
+pub(super) struct HubQueue<T>(mpsc::Sender<T>);
+
+impl<T: Send + 'static> HubQueue<T> {
+    pub(super) fn start(runtime: &Handle, dispatch: impl Fn(T) + Send + 'static) -> HubQueue<T> {
+        let (queue, mut waiting) = mpsc::channel(CAPACITY);
+        runtime.spawn(async move {
+            let mut batch = Vec::new();
+            while waiting.recv_many(&mut batch, BATCH).await > 0 {
+                let is_full = batch.len() == BATCH;
+                for message in batch.drain(..) {
+                    if catch_unwind(AssertUnwindSafe(|| dispatch(message))).is_err() {
+                        tracing::error!("dispatching a message of another node has panicked");
+                    }
+                }
+                if is_full {
+                    tokio::task::yield_now().await;
+                }
+            }
+        });
+        HubQueue(queue)
+    }
+
+    /// Returns the message if there is no room for it.
+    pub(super) fn push(&self, message: T) -> Option<T> {
+        self.0.try_send(message).err().map(TrySendError::into_inner)
+    }
+}

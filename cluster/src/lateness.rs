@@ -1,0 +1,114 @@
+//! Measures how late the timers of a runtime fire.
+//!
+//! A node that is overloaded or paused has not read what its peers sent meanwhile, so their silence proves nothing.
+//! Timeouts that declare somebody dead leave that time out.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until};
+
+/// How often a timer is set.
+pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// The delay that timers have on a healthy machine. It is not counted.
+const TOLERANCE: Duration = Duration::from_millis(20);
+/// A delay stays recent for one or two periods of this length.
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// The delays of one runtime's timers. Cheap to clone and to ask.
+#[derive(Debug, Clone, Default)]
+pub struct Lateness(Arc<Mutex<Samples>>);
+
+#[derive(Debug, Default)]
+struct Samples {
+    /// When the running timer should fire; none while nothing measures.
+    due: Option<Instant>,
+    total: Duration,
+    /// The longest delays of the current period and of the one before.
+    worst: [Duration; 2],
+    period_start: Option<Instant>,
+}
+
+/// Stops the measurement when its task ends.
+struct Measuring<'a>(&'a Lateness);
+
+// === impl Lateness ===
+
+impl Lateness {
+    /// The sum of all delays since the node started, a delay that still lasts included. It never shrinks: note it when
+    /// a wait begins, and extend the deadline by its growth.
+    pub fn total(&self) -> Duration {
+        let samples = self.0.lock();
+        samples.total + samples.current()
+    }
+
+    /// The longest delay of the last one to two seconds; zero on a node that keeps its time.
+    pub fn recent(&self) -> Duration {
+        let samples = self.0.lock();
+        samples.worst.into_iter().fold(samples.current(), Ord::max)
+    }
+
+    /// Measures the runtime that polls it, until it is dropped.
+    pub(crate) async fn measure(self) {
+        let _measuring = Measuring(&self);
+        loop {
+            let due = self.0.lock().restart(SAMPLE_INTERVAL);
+            sleep_until(due).await;
+        }
+    }
+}
+
+impl Drop for Measuring<'_> {
+    fn drop(&mut self) {
+        let mut samples = self.0.0.lock();
+        samples.restart(Duration::ZERO);
+        samples.due = None;
+    }
+}
+
+// === impl Samples ===
+
+impl Samples {
+    fn current(&self) -> Duration {
+        let overdue = self.due.map_or(Duration::ZERO, |due| due.elapsed());
+        overdue.saturating_sub(TOLERANCE)
+    }
+
+    /// Records the delay of the running timer, and returns when the next one is due.
+    fn restart(&mut self, interval: Duration) -> Instant {
+        let (delay, now) = (self.current(), Instant::now());
+        if self.period_start.is_none_or(|start| now >= start + PERIOD) {
+            self.period_start = Some(now);
+            self.worst = [Duration::ZERO, self.worst[0]];
+        }
+        self.worst[0] = self.worst[0].max(delay);
+        self.total += delay;
+        *self.due.insert(now + interval)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{advance, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stall_counts_for_good_in_the_total_and_for_a_while_as_recent() {
+        let lateness = Lateness::default();
+        tokio::spawn(lateness.clone().measure());
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(lateness.total(), Duration::ZERO);
+
+        advance(Duration::from_secs(3)).await;
+        let stall = lateness.total();
+        assert!((2800..=3000).contains(&stall.as_millis()), "{stall:?}");
+        sleep(PERIOD / 2).await;
+        assert_eq!(lateness.recent(), stall);
+
+        sleep(3 * PERIOD).await;
+        assert_eq!(lateness.recent(), Duration::ZERO);
+        assert_eq!(lateness.total(), stall);
+    }
+}

@@ -1,0 +1,204 @@
+//! Zones and self-healing, also in a cluster of 100 nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use roost_model::{Level, NodeId, UnitId, codec};
+
+use crate::meta::samples::{evacuate, in_zones, new_unit, nodes, set_zone};
+use crate::meta::state::Head;
+use crate::meta::{MetaCommand, MetaState, PlacementCommand, TopologyCommand, VERSION};
+
+const SIX: [&str; 6] = ["a", "a", "b", "b", "c", "c"];
+
+fn replicas(state: &MetaState) -> BTreeSet<(UnitId, u16, NodeId)> {
+    let all = state.placements();
+    all.flat_map(|(unit, id, nodes)| nodes.iter().map(move |node| (unit, id.get(), *node)))
+        .collect()
+}
+
+fn held(state: &MetaState, node: u64) -> usize {
+    let all = state.placements();
+    all.filter(|(.., nodes)| nodes.contains(&NodeId(node)))
+        .count()
+}
+
+/// Applies a command, and counts the replicas that have to be copied for it.
+fn copies(state: &mut MetaState, command: MetaCommand) -> usize {
+    let before = replicas(state);
+    state.try_apply(command).unwrap();
+    replicas(state).difference(&before).count()
+}
+
+fn is_spread(state: &MetaState) -> bool {
+    state.placements().all(|(.., nodes)| {
+        let zones = BTreeSet::from_iter(nodes.iter().map(|node| &state.topology.zones[node]));
+        (nodes.len(), zones.len()) == (3, 3)
+    })
+}
+
+fn join(node: u64) -> MetaCommand {
+    let (node, address) = (NodeId(node), format!("10.0.0.{node}:7600"));
+    MetaCommand::Join { node, address }
+}
+
+fn readmit(ids: &[u64]) -> MetaCommand {
+    MetaCommand::Topology(TopologyCommand::Readmit(nodes(ids)))
+}
+
+#[test]
+fn replicas_move_once_when_the_last_node_names_its_zone() {
+    let mut state = in_zones(&[""; 6], 16);
+    for (node, zone) in (1..=5).zip(SIX) {
+        assert_eq!(copies(&mut state, set_zone(node, zone)), 0);
+    }
+    assert!(copies(&mut state, set_zone(6, "c")) > 0);
+    assert!(is_spread(&state));
+    assert_eq!([1, 2, 3, 4, 5, 6].map(|node| held(&state, node)), [8; 6]);
+    let before = state.clone();
+    state.place();
+    assert_eq!(state, before);
+}
+
+#[test]
+fn a_joining_node_gets_replicas_when_its_zone_is_known_and_a_removal_keeps_the_spread() {
+    let mut state = in_zones(&SIX, 12);
+    assert_eq!(copies(&mut state, join(7)), 0);
+    assert_eq!(copies(&mut state, set_zone(7, "a")), 4);
+    assert!(is_spread(&state));
+    let node = NodeId(3);
+    let copied = copies(&mut state, MetaCommand::Remove { node, after: 0 });
+    assert_eq!((copied, held(&state, 4)), (6, 12));
+    assert!(is_spread(&state) && !state.topology.zones.contains_key(&node));
+}
+
+#[test]
+fn a_move_spreads_over_the_zones_of_its_target() {
+    let mut state = in_zones(&SIX, 8);
+    let (unit, to, rate) = (UnitId(0), nodes(&[1, 2, 3, 5]), 1);
+    let begin = MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate });
+    state.try_apply(begin).unwrap();
+    let learners = |state: &MetaState| state.moving.clone().unwrap().learners;
+    let has = |one: &Vec<NodeId>, id| one.contains(&NodeId(id));
+    assert!(
+        learners(&state)
+            .iter()
+            .all(|one| has(one, 3) && has(one, 5))
+    );
+    state.try_apply(evacuate(&[1])).unwrap();
+    assert!(learners(&state).iter().all(|one| has(one, 2)));
+}
+
+#[test]
+fn only_the_replicas_of_an_evacuated_node_move_and_they_stay_in_its_zone() {
+    let mut state = in_zones(&SIX, 16);
+    assert_eq!(copies(&mut state, evacuate(&[6])), 8);
+    assert_eq!((held(&state, 5), held(&state, 6)), (16, 0));
+    assert_eq!(copies(&mut state, evacuate(&[6])), 0);
+    state.place();
+    assert_eq!(held(&state, 6), 0);
+    assert_eq!(copies(&mut state, readmit(&[6])), 8);
+    assert!(is_spread(&state));
+}
+
+#[test]
+fn a_lost_zone_is_healed_in_the_others_and_used_again_when_it_is_back() {
+    let mut state = in_zones(&SIX, 16);
+    assert_eq!(copies(&mut state, evacuate(&[5, 6])), 16);
+    assert!((1..=4).all(|node| held(&state, node).abs_diff(12) <= 1));
+    assert_eq!(copies(&mut state, readmit(&[5, 6])), 16);
+    assert!(is_spread(&state));
+}
+
+#[test]
+fn nothing_moves_without_a_spare_node_room_a_quorum_or_the_setting() {
+    assert_eq!(copies(&mut in_zones(&[""; 3], 4), evacuate(&[3])), 0);
+    assert_eq!(copies(&mut in_zones(&SIX, 4), evacuate(&[1, 2, 3, 4])), 0);
+
+    let mut state = in_zones(&[""; 4], 4);
+    let full = MetaCommand::Topology(TopologyCommand::Evacuate {
+        overdue: nodes(&[4]),
+        down: nodes(&[4]),
+        no_room: nodes(&[1, 2, 3]),
+    });
+    assert_eq!(copies(&mut state, full), 0);
+    assert_eq!(copies(&mut state, evacuate(&[4])), 3);
+
+    let mut state = in_zones(&SIX, 4);
+    state.homes.insert(UnitId(0), nodes(&[1, 3, 5]));
+    state.place();
+    assert_eq!(copies(&mut state, evacuate(&[5])), 0);
+    state.topology.healing = None;
+    assert!(state.try_apply(evacuate(&[1])).is_err());
+}
+
+#[test]
+fn the_default_of_a_new_cluster_does_not_override_its_operator() {
+    let mut state = in_zones(&[""; 3], 1);
+    for change in [
+        TopologyCommand::SetHealing {
+            enabled: Some(false),
+            after_seconds: None,
+        },
+        TopologyCommand::InitializeHealing,
+    ] {
+        let command = MetaCommand::Topology(change);
+        assert!(!command.is_allowed_at(Level::ROUTES));
+        state.try_apply(command).unwrap();
+    }
+    assert!(!state.topology.healing().enabled);
+}
+
+#[test]
+fn no_zone_has_a_majority_of_the_meta_voters_and_an_evacuated_voter_is_replaced() {
+    let voters = |state: &MetaState, present: &[u64]| {
+        let present = Vec::from_iter(nodes(present));
+        BTreeSet::from_iter(state.meta_voters(NodeId(1), &present))
+    };
+    let nine = in_zones(&["a", "a", "a", "b", "b", "b", "c", "c", "c"], 1);
+    assert_eq!(voters(&nine, &[1, 2, 3, 4, 5]), nodes(&[1, 2, 4, 5, 7]));
+    let uneven = in_zones(&["a", "a", "a", "b", "c"], 1);
+    assert_eq!(voters(&uneven, &[1, 2, 3, 4, 5]), nodes(&[1, 4, 5]));
+    let mut four = in_zones(&[""; 4], 1);
+    assert_eq!(voters(&four, &[1, 3, 4]), nodes(&[1, 3, 4]));
+    four.try_apply(evacuate(&[3])).unwrap();
+    assert_eq!(voters(&four, &[1, 3, 4]), nodes(&[1, 2, 4]));
+}
+
+/// The fewest and the most of something that a node of the cluster has.
+fn range(state: &MetaState, counted: impl Iterator<Item = NodeId>) -> (usize, usize) {
+    let mut counts = BTreeMap::from_iter(state.nodes.keys().map(|node| (*node, 0)));
+    counted.for_each(|node| *counts.get_mut(&node).unwrap() += 1);
+    let counts = BTreeSet::from_iter(counts.into_values());
+    (*counts.first().unwrap(), *counts.last().unwrap())
+}
+
+/// The sizing page quotes what this prints with `--nocapture`.
+#[test]
+fn a_hundred_nodes_share_the_most_partitions_that_a_cluster_may_have() {
+    let zones = Vec::from_iter(["a", "b", "c", "d", "e"].into_iter().cycle().take(100));
+    let mut state = in_zones(&zones, 128);
+    for hub in 1..8 {
+        let unit = new_unit(&format!("hub{hub}.local"), 128);
+        state.try_apply(MetaCommand::CreateUnit(unit)).unwrap();
+    }
+    assert!(is_spread(&state));
+    let holders = range(&state, replicas(&state).into_iter().map(|(.., node)| node));
+    let leaders = range(&state, state.placements().map(|(.., nodes)| nodes[0]));
+    let snapshot = codec::encode(VERSION, &state).len();
+    let head = codec::encode(VERSION, &Head(&state)).len();
+    println!("replicas {holders:?}, leaders {leaders:?}, snapshot {snapshot} B, head {head} B");
+    assert!(holders.1 - holders.0 <= 2 && leaders.1 <= 16);
+    assert!(snapshot < 64 << 10 && head < 8 << 10);
+    let voters = state.meta_voters(NodeId(1), &[]);
+    assert!(voters.len() == 5 && !state.topology.depends_on_one_zone(&voters));
+
+    let lost = held(&state, 17);
+    assert_eq!(copies(&mut state, evacuate(&[17])), lost);
+    let returned = copies(&mut state, readmit(&[17]));
+    let joined = copies(&mut state, join(101)) + copies(&mut state, set_zone(101, "a"));
+    let zone = Vec::from_iter((1..=101).step_by(5));
+    let zone_lost = copies(&mut state, evacuate(&zone));
+    println!("copies: node lost {lost}, back {returned}, join {joined}, zone lost {zone_lost}");
+    assert!(is_spread(&state) && zone.iter().all(|node| held(&state, *node) == 0));
+    assert!(returned.max(joined) < 3072 / 10);
+}

@@ -1,0 +1,136 @@
+//! The rules for zones and self-healing, and the choice of the meta group's voters.
+
+use std::collections::BTreeSet;
+
+use roost_model::NodeId;
+
+use super::MetaState;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::placement::Outage;
+use crate::meta::records::MovePhase;
+use crate::meta::topology::{Healing, TopologyCommand};
+use crate::zone::Zone;
+
+/// The meta group votes with at most this many nodes; the others learn.
+const META_VOTERS: usize = 5;
+/// The fewest voters that outlive the loss of one.
+const FEWEST_META_VOTERS: usize = 3;
+
+impl MetaState {
+    pub(super) fn change_topology(
+        &mut self,
+        change: TopologyCommand,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        match change {
+            TopologyCommand::SetZone(node, zone) => self.set_zone(node, zone)?,
+            TopologyCommand::InitializeHealing => {
+                self.topology.healing.get_or_insert(Healing::ON);
+                return Ok(MetaOutcome::Done);
+            }
+            TopologyCommand::SetHealing {
+                enabled,
+                after_seconds,
+            } => {
+                let healing = self.topology.healing.get_or_insert_default();
+                healing.enabled = enabled.unwrap_or(healing.enabled);
+                healing.after_seconds = after_seconds.unwrap_or(healing.after_seconds);
+            }
+            TopologyCommand::Evacuate {
+                overdue,
+                down,
+                no_room,
+            } => self.evacuate(&overdue, &down, &no_room)?,
+            TopologyCommand::Readmit(nodes) => {
+                if !self.topology.evacuated.is_disjoint(&nodes) {
+                    self.topology.evacuated.retain(|node| !nodes.contains(node));
+                    self.place();
+                }
+            }
+        }
+        Ok(self.next_revision())
+    }
+
+    /// Nodes get their zones one restart after the other. Replicas move once, when the last node has named its own.
+    fn set_zone(&mut self, node: NodeId, zone: Option<Zone>) -> Result<(), MetaRejection> {
+        if !self.nodes.contains_key(&node) {
+            return Err(MetaRejection::UnknownNode(node));
+        }
+        let has_joined = self.topology.joining.remove(&node);
+        let has_changed = self.topology.zones.get(&node) != zone.as_ref();
+        match zone {
+            Some(zone) => self.topology.zones.insert(node, zone),
+            None => self.topology.zones.remove(&node),
+        };
+        if has_joined || (has_changed && self.nodes_without_zone().is_empty()) {
+            self.place();
+        }
+        Ok(())
+    }
+
+    /// The nodes that placement uses and that name no zone.
+    pub(crate) fn nodes_without_zone(&self) -> Vec<NodeId> {
+        let topology = &self.topology;
+        let lacks_zone =
+            |node: &NodeId| !topology.zones.contains_key(node) && !topology.avoids(*node);
+        self.nodes.keys().copied().filter(lacks_zone).collect()
+    }
+
+    /// Moves no other replica: the cluster has enough to copy.
+    fn evacuate(
+        &mut self,
+        overdue: &BTreeSet<NodeId>,
+        down: &BTreeSet<NodeId>,
+        no_room: &BTreeSet<NodeId>,
+    ) -> Result<(), MetaRejection> {
+        if !self.topology.healing().enabled {
+            return Err(MetaRejection::PreconditionFailed);
+        }
+        let known = overdue.iter().filter(|node| self.nodes.contains_key(node));
+        self.topology.evacuated.extend(known);
+        let (mut load, anywhere) = (self.load_without(None), BTreeSet::new());
+        let outage = Outage { down, no_room };
+        for (id, unit) in &mut self.units {
+            let home = self.homes.get(id).unwrap_or(&anywhere);
+            let weight = self.usage.weight(*id);
+            load.heal(&mut unit.placement, home, outage, weight);
+            if let Some(moving) = &mut self.moving
+                && (moving.unit, moving.phase) == (*id, MovePhase::Copying)
+            {
+                let before = moving.learners.clone();
+                let mut future = load.clone();
+                future.add(&before, weight);
+                future.heal(&mut moving.learners, &moving.to, outage, weight);
+                if moving.learners != before {
+                    // What the proposer of a switch has seen was about other learners.
+                    moving.id = self.revision + 1;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The voters that the meta group should have: its leader, then nodes in zones that have the fewest voters, and of
+    /// these the present voters first. An even count gains nothing.
+    pub(crate) fn meta_voters(&self, leader: NodeId, present: &[NodeId]) -> Vec<NodeId> {
+        let topology = &self.topology;
+        let count = match self.nodes.len().min(META_VOTERS) {
+            4 => FEWEST_META_VOTERS,
+            count => count,
+        };
+        let mut voters = Vec::new();
+        while voters.len() < count {
+            let others = self.nodes.keys().filter(|node| !voters.contains(*node));
+            let next = others.copied().min_by_key(|node| {
+                let (is_avoided, is_new) = (topology.avoids(*node), !present.contains(node));
+                let neighbours = topology.neighbours(*node, &voters);
+                (*node != leader, is_avoided, neighbours, is_new, *node)
+            });
+            voters.extend(next);
+        }
+        let fewest = &voters[..count.min(FEWEST_META_VOTERS)];
+        match topology.depends_on_one_zone(&voters) && !topology.depends_on_one_zone(fewest) {
+            true => fewest.to_vec(),
+            false => voters,
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! What the meta state holds about zones and self-healing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_model::NodeId;
+use serde::{Deserialize, Serialize};
+
+use crate::zone::Zone;
+
+/// Longer than a reboot of most machines.
+const DEFAULT_DELAY_SECONDS: u64 = 600;
+const MIN_DELAY: Duration = Duration::from_secs(5);
+const MAX_DELAY: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// The zones of the nodes, and the nodes that placement avoids. Stored since level 6.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Topology {
+    pub(crate) zones: BTreeMap<NodeId, Zone>,
+    /// Nodes that have joined a cluster with zones and have not reported their own yet.
+    pub(crate) joining: BTreeSet<NodeId>,
+    /// Nodes that stayed away for the healing delay, and have not been back for as long.
+    pub(crate) evacuated: BTreeSet<NodeId>,
+    /// None in an upgraded cluster whose operator has not decided.
+    pub(crate) healing: Option<Healing>,
+}
+
+/// The setting for self-healing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Healing {
+    /// Whether the replicas of a node that stays away are recreated on other nodes.
+    pub enabled: bool,
+    /// How long the node must be away for that, and how long it must be back before it gets replicas again.
+    pub after_seconds: u64,
+}
+
+/// A healing delay out of its range.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("invalid healing delay of {} s: must be 5 s to 30 days", .0.as_secs_f64())]
+pub struct InvalidHealingDelay(Duration);
+
+/// A change of the [`Topology`].
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum TopologyCommand {
+    /// A node reports the zone in its configuration.
+    SetZone(NodeId, Option<Zone>),
+    /// Turns healing on in a new cluster, unless its operator has decided already.
+    InitializeHealing,
+    /// Changes the parts of the setting that are given.
+    SetHealing {
+        enabled: Option<bool>,
+        after_seconds: Option<u64>,
+    },
+    /// Marks nodes as evacuated, and gives the replicas of evacuated nodes that are down to others.
+    Evacuate {
+        /// Nodes that have been away for the delay.
+        overdue: BTreeSet<NodeId>,
+        /// All nodes that are away.
+        down: BTreeSet<NodeId>,
+        /// Nodes whose disks cannot take further replicas.
+        no_room: BTreeSet<NodeId>,
+    },
+    /// Lets evacuated nodes that are back take their share of replicas again.
+    Readmit(BTreeSet<NodeId>),
+}
+
+// === impl Topology ===
+
+impl Topology {
+    /// The topology of a restored or rescued cluster, whose nodes are others.
+    pub(crate) fn with_healing(healing: Option<Healing>) -> Topology {
+        Topology {
+            healing,
+            ..Topology::default()
+        }
+    }
+
+    pub(crate) fn healing(&self) -> Healing {
+        self.healing.unwrap_or_default()
+    }
+
+    /// Whether a node gets replicas and votes only where no other node can.
+    pub(crate) fn avoids(&self, node: NodeId) -> bool {
+        self.evacuated.contains(&node) || self.joining.contains(&node)
+    }
+
+    /// How many of `others` share the zone of a node. A node without a zone shares it with none.
+    pub(crate) fn neighbours(&self, node: NodeId, others: &[NodeId]) -> usize {
+        let Some(zone) = self.zones.get(&node) else {
+            return 0;
+        };
+        let is_near = |other: &&NodeId| **other != node && self.zones.get(*other) == Some(zone);
+        others.iter().filter(is_near).count()
+    }
+
+    /// Whether the loss of one zone would leave no majority of these nodes.
+    pub(crate) fn depends_on_one_zone(&self, nodes: &[NodeId]) -> bool {
+        let lost_with = |node: &NodeId| 1 + self.neighbours(*node, nodes);
+        nodes.iter().any(|node| lost_with(node) * 2 >= nodes.len())
+    }
+
+    pub(crate) fn forget(&mut self, node: NodeId) {
+        self.zones.remove(&node);
+        self.joining.remove(&node);
+        self.evacuated.remove(&node);
+    }
+}
+
+// === impl Healing ===
+
+impl Healing {
+    /// The setting of a new cluster.
+    pub(crate) const ON: Healing = Healing {
+        enabled: true,
+        after_seconds: DEFAULT_DELAY_SECONDS,
+    };
+
+    /// Checks a value for [`Healing::after_seconds`].
+    ///
+    /// # Errors
+    /// It is below 5 seconds or above 30 days.
+    pub fn check_delay(delay: Duration) -> Result<(), InvalidHealingDelay> {
+        match (MIN_DELAY..=MAX_DELAY).contains(&delay) {
+            true => Ok(()),
+            false => Err(InvalidHealingDelay(delay)),
+        }
+    }
+
+    pub(crate) fn delay(self) -> Duration {
+        Duration::from_secs(self.after_seconds)
+    }
+}
+
+impl Default for Healing {
+    /// The setting of a cluster that an earlier release has formed.
+    fn default() -> Healing {
+        Healing {
+            enabled: false,
+            ..Healing::ON
+        }
+    }
+}
