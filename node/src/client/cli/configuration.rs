@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::ensure;
 use clap::{Args, Subcommand};
 use reqwest::Method;
+use roost_model::DeviceId;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -20,9 +22,13 @@ Examples:
   roost configuration create north --where \"tags.site = 'north'\" --content north.json --priority 10
   roost configuration update north --priority 20
   roost configuration explain pump-1                which configuration has set each path
-  roost configuration delete north --remove-settings";
+  roost configuration delete north --remove-settings
+  roost configuration create plant --where \"tags.site = 'plant'\" --content deployment.json
+  roost configuration set-modules gateway-1 --content deployment.json";
 
-/// Keep desired properties on every device that meets a condition, also on those that come later
+const MODULES_CONTENT: &str = "modulesContent";
+
+/// Keep desired properties or IoT Edge modules on every device that meets a condition, also on those that come later
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ConfigurationArgs {
@@ -37,7 +43,8 @@ enum ConfigurationCommand {
     Create {
         #[command(flatten)]
         fields: Fields,
-        /// JSON or a file: desired properties, paths such as {"properties.desired.a": 1}, or IoT Hub's `content`
+        /// JSON or a file: desired properties, paths such as {"properties.desired.a": 1}, IoT Hub's `content`, or an
+        /// IoT Edge deployment manifest
         #[arg(long, value_name = "JSON")]
         content: String,
         /// Only count the devices
@@ -57,6 +64,17 @@ enum ConfigurationCommand {
         /// Remove its paths from the twins
         #[arg(long)]
         remove_settings: bool,
+    },
+    /// Set the modules of one IoT Edge device that no deployment targets
+    SetModules {
+        /// The IoT Edge device
+        #[arg(value_name = "DEVICE", value_parser = input::device_id)]
+        device: DeviceId,
+        /// JSON or a file: a deployment manifest
+        #[arg(long, value_name = "JSON")]
+        content: String,
+        #[command(flatten)]
+        common: Common,
     },
     /// Show which configuration has set each path of a twin, and which have lost
     Explain {
@@ -139,6 +157,11 @@ impl ConfigurationArgs {
                     .await?;
                 named.report("deleted", &json!({"id": named.id}))
             }
+            ConfigurationCommand::SetModules {
+                device,
+                content,
+                common,
+            } => set_modules(&device, &content, &common).await,
             ConfigurationCommand::Explain { identity, common } => explain(&identity, &common).await,
         }
     }
@@ -225,7 +248,7 @@ fn read_content(given: &RawValue, is_for_modules: bool) -> anyhow::Result<RawObj
     let object = serde_json::from_str::<RawObject>(given.get());
     let object = object.map_err(|_| anyhow::anyhow!("--content must be a JSON object"))?;
     let is_content = |object: &RawObject| {
-        ["deviceContent", "moduleContent", "modulesContent"]
+        ["deviceContent", "moduleContent", MODULES_CONTENT]
             .iter()
             .any(|kind| object.contains_key(*kind))
     };
@@ -238,6 +261,12 @@ fn read_content(given: &RawValue, is_for_modules: bool) -> anyhow::Result<RawObj
         .find(|one| is_content(one))
     {
         return Ok(content.clone());
+    }
+    if object.contains_key("$edgeAgent") {
+        return Ok(BTreeMap::from([(
+            MODULES_CONTENT.to_owned(),
+            given.to_owned(),
+        )]));
     }
     let paths = match object
         .keys()
@@ -252,6 +281,27 @@ fn read_content(given: &RawValue, is_for_modules: bool) -> anyhow::Result<RawObj
         "deviceContent"
     };
     Ok(BTreeMap::from([(kind.to_owned(), paths)]))
+}
+
+async fn set_modules(device: &DeviceId, content: &str, common: &Common) -> anyhow::Result<()> {
+    let content = read_content(&input::json("--content", content)?, false)?;
+    ensure!(
+        content.contains_key(MODULES_CONTENT),
+        "--content has no {MODULES_CONTENT}: it must be an IoT Edge deployment manifest"
+    );
+    let path = ["devices", device.as_str(), "applyConfigurationContent"];
+    let client = common.connect()?;
+    client.send_json(Method::POST, &path, &content).await?;
+    let paint = Paint::stdout();
+    match common.json {
+        true => say!("{}", pretty_json(&json!({"deviceId": device.as_str()}))?),
+        false => say!(
+            "{} the modules of {}",
+            paint.good("set"),
+            paint.name(device)
+        ),
+    }
+    Ok(())
 }
 
 async fn list(common: &Common) -> anyhow::Result<()> {

@@ -33,6 +33,14 @@ pub(crate) struct DeviceDraft {
     /// Left out, the hub makes two keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) authentication: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) capabilities: Option<Value>,
+    /// The scope of a leaf device's parent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) device_scope: Option<Value>,
+    /// The scope of an IoT Edge device's parent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) parent_scopes: Vec<Value>,
 }
 
 impl From<Value> for Device {

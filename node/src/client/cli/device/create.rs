@@ -1,5 +1,6 @@
 //! `roost device create`
 
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use roost_model::{DeviceId, Identity, tidy_thumbprint};
 use serde_json::{Value, json};
@@ -44,6 +45,14 @@ pub(super) struct CreateArgs {
     #[arg(long, conflicts_with_all = ["primary_key", "thumbprint"])]
     x509_ca: bool,
 
+    /// They are IoT Edge devices
+    #[arg(long)]
+    edge: bool,
+
+    /// The IoT Edge device that is their gateway
+    #[arg(long, value_name = "DEVICE", value_parser = device_id)]
+    parent: Option<DeviceId>,
+
     /// Print the identities as JSON, one a line
     #[arg(long)]
     json: bool,
@@ -57,12 +66,19 @@ impl CreateArgs {
         let authentication = self.authentication()?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let paint = Paint::stdout();
+        let parent_scope = match &self.parent {
+            Some(parent) => Some(scope_of(&client, parent).await?),
+            None => None,
+        };
         for id in self.devices {
             let draft = DeviceDraft {
                 device_id: id.to_string(),
                 status: if self.disabled { "disabled" } else { "enabled" },
                 status_reason: self.reason.clone(),
                 authentication: authentication.clone(),
+                capabilities: self.edge.then(|| json!({"iotEdge": true})),
+                device_scope: parent_scope.clone().filter(|_| !self.edge),
+                parent_scopes: Vec::from_iter(parent_scope.clone()),
             };
             let device = client.create_device(&draft).await?;
             if self.json {
@@ -102,4 +118,17 @@ impl CreateArgs {
             }),
         })
     }
+}
+
+/// The scope by which children name an IoT Edge device.
+async fn scope_of(client: &ServiceClient, parent: &DeviceId) -> anyhow::Result<Value> {
+    let found = client.identity(&Identity::device(parent.clone())).await;
+    let mut document = found
+        .with_context(|| format!("--parent {parent}"))?
+        .document;
+    ensure!(
+        document["capabilities"]["iotEdge"] == true,
+        "--parent {parent} is no IoT Edge device: create a gateway with --edge"
+    );
+    Ok(document["deviceScope"].take())
 }
