@@ -13,7 +13,7 @@ mod escape;
 mod table;
 
 pub(crate) use bar::Bar;
-pub(crate) use escape::{JsonLines, json, lines, one_line, pretty_json};
+pub(crate) use escape::{JsonLines, json, lines, one_line, pretty_json, value_text};
 pub(crate) use table::Table;
 
 /// `print!` for a command's answer; see [`write`].

@@ -16,10 +16,12 @@ mod cluster;
 mod file;
 mod hub;
 mod hub_move;
+pub mod monitor;
 mod policy;
 pub mod provisioning;
 mod recovery;
 mod routing;
+mod routing_health;
 mod status;
 mod stream;
 
@@ -31,7 +33,8 @@ pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubStatus, NewHub};
 pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
 pub use policy::{Policy, PolicyUpdate};
 pub use recovery::{HubRescue, RescuePlan, RescuedPartition, RestoredHub};
-pub use routing::{
+pub use routing::{Endpoint, Enrichment, Route, RouteTestMessage, RouteTestResult, Routing};
+pub use routing_health::{
     EndpointDeadLetter, EndpointDeadLetters, EndpointHealth, EndpointPartition, HealthStatus,
     RoutingHealth,
 };

@@ -27,7 +27,7 @@ pub(crate) use files::{FileNotification, NewFile};
 pub(crate) use hubs::hub_table;
 pub(crate) use message::Draft as MessageDraft;
 pub(crate) use received::Received;
-pub(crate) use routing::{RoutingDocument, text_of};
+pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_position};
 pub(crate) use sse::SseParser;
 pub(crate) use target::{Target, TargetArgs};
 pub(crate) use trust::trusting;

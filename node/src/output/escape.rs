@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::io::{self, Write};
 
 use serde::Serialize;
+use serde_json::Value;
 
 /// Whether a terminal obeys a character instead of showing it: control characters (C0, DEL, C1), the separators of
 /// lines and paragraphs, and those that turn the direction of text around (Bidi_Control in Unicode's PropList.txt).
@@ -23,6 +24,15 @@ pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     escape(text, steers, |character| {
         character.escape_default().to_string()
     })
+}
+
+/// A JSON value for one line: a string without quotes, nothing for null, and anything else as JSON.
+pub(crate) fn value_text(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => one_line(text).into_owned(),
+        other => one_line(&other.to_string()).into_owned(),
+    }
 }
 
 /// Plain text of several lines, with its tabs.
@@ -124,8 +134,8 @@ impl<W: Write> Write for JsonLines<W> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json as value;
     use serde_json::value::RawValue;
-    use serde_json::{Value, json as value};
 
     use super::*;
 
@@ -141,6 +151,15 @@ mod tests {
         assert_eq!(lines(STEERING), shown);
         assert_eq!(one_line("a\n\tb\r"), r"a\n\tb\r");
         assert_eq!(lines("a\n\tb\r"), "a\n\tb\\r");
+    }
+
+    #[test]
+    fn a_value_of_any_type_is_shown() {
+        let values = [value!(1), value!("a\nb"), value!(null), value!(["x"])];
+        assert_eq!(
+            values.each_ref().map(value_text),
+            ["1", r"a\nb", "", r#"["x"]"#]
+        );
     }
 
     #[test]

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use roost_actors::{HubClient, ReadFrom};
+use roost_admin::{RouteTestMessage, RouteTestResult};
 use roost_model::routing::{
     Message, Place, Route, RouteSource, Sample, Truth, twin_for_conditions,
 };
 use roost_model::{ErrorCode, MessageSource, PartitionId, SequenceNumber};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value as Json;
 use utoipa::ToSchema;
 
-use super::routing::RouteSchema;
 use super::routing_dead_letters::parse_event;
+use super::routing_health::variant_name;
 use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
@@ -25,56 +26,17 @@ use crate::respond::{self, Answer};
 #[schema(as = RouteTest)]
 struct TestRequest {
     /// For `$testnew`; whether it is enabled does not count.
-    #[schema(value_type = Option<RouteSchema>)]
+    #[schema(value_type = Option<roost_admin::Route>)]
     route: Option<Route>,
     /// For `$testall`; `DeviceMessages` if absent.
     #[schema(value_type = Option<String>)]
     routing_source: Option<RouteSource>,
-    message: Option<TestMessage>,
+    message: Option<RouteTestMessage>,
     /// With `tags` and `properties`.
     #[schema(value_type = Option<Object>)]
     twin: Option<Json>,
     /// Instead of `message` and `twin`: `{partition}-{sequence}` or `latest`, with its sender's present twin.
     event: Option<String>,
-}
-
-#[derive(Default, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-#[schema(as = RouteTestMessage)]
-struct TestMessage {
-    body: Option<String>,
-    app_properties: Option<BTreeMap<String, String>>,
-    /// Under their names in conditions, without the `$`.
-    system_properties: Option<BTreeMap<String, String>>,
-}
-
-#[derive(Default, Serialize, ToSchema)]
-#[schema(as = RouteTestResult)]
-struct TestResult {
-    /// Of `$testnew`: `true`, `false` or `undefined`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
-    result: Option<Truth>,
-    /// Of `$testnew`, for a condition with a fault: `compilationErrors`, each with `message`, `severity`, `location`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Object>)]
-    details: Option<Json>,
-    /// Of `$testall`: the enabled routes that match, each under `properties`; the fallback if there is none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<Object>>)]
-    routes: Option<Vec<Json>>,
-    /// Of `$testall`: the result of each enabled route of the source, by its name.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    #[schema(value_type = Option<BTreeMap<String, String>>)]
-    results: BTreeMap<String, Truth>,
-    /// The event that was tried, and its content.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    event: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    message: Option<TestMessage>,
-    /// Why `$body` is undefined for this message.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    note: Option<String>,
 }
 
 /// A message to try conditions on.
@@ -87,7 +49,7 @@ enum Trial {
 #[utoipa::path(post, path = "/admin/routing/routes/$testnew", tag = "admin", operation_id = "testRoute",
     request_body = TestRequest,
     responses(
-        (status = 200, body = TestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = RouteTestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn one(mut call: Call) -> Answer {
     let mut request: TestRequest = call.json_to_pass_on().await?;
@@ -100,14 +62,14 @@ pub(crate) async fn one(mut call: Call) -> Answer {
     respond::long_document(usize::MAX, move || Ok(try_one(&route, &trial, &twin))).await
 }
 
-fn try_one(route: &Route, trial: &Trial, twin: &Json) -> TestResult {
+fn try_one(route: &Route, trial: &Trial, twin: &Json) -> RouteTestResult {
     let details = route.compile().err().map(|error| {
         let location = BTreeMap::<_, Place>::from([("start", error.start), ("end", error.end)]);
         let error = serde_json::json!({"message": error.message, "severity": "error", "location": location});
         serde_json::json!({"compilationErrors": [error]})
     });
-    TestResult {
-        result: Some(trial.evaluate(route, twin)),
+    RouteTestResult {
+        result: Some(variant_name(trial.evaluate(route, twin))),
         details,
         ..trial.describe()
     }
@@ -117,7 +79,7 @@ fn try_one(route: &Route, trial: &Trial, twin: &Json) -> TestResult {
 #[utoipa::path(post, path = "/admin/routing/routes/$testall", tag = "admin", operation_id = "testAllRoutes",
     request_body = TestRequest,
     responses(
-        (status = 200, body = TestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = RouteTestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn all(mut call: Call) -> Answer {
     let request: TestRequest = call.json_to_pass_on().await?;
@@ -137,13 +99,13 @@ pub(crate) async fn all(mut call: Call) -> Answer {
                 is_open && route.is_enabled && route.source.events() == trial.source()
             }) {
                 let result = trial.evaluate(route, &twin);
-                results.insert(route.name.clone(), result);
+                results.insert(route.name.clone(), variant_name(result));
                 matched.extend(
                     (result == Truth::True).then(|| serde_json::json!({"properties": route})),
                 );
             }
         }
-        Ok(TestResult {
+        Ok(RouteTestResult {
             routes: Some(matched),
             results,
             ..trial.describe()
@@ -215,7 +177,7 @@ impl Trial {
         }
     }
 
-    fn describe(&self) -> TestResult {
+    fn describe(&self) -> RouteTestResult {
         let (fault, stored) = match self {
             Self::MadeUp(sample, _) => (sample.body_fault(), None),
             Self::Stored(message) => (message.body_fault(), Some(message)),
@@ -223,7 +185,7 @@ impl Trial {
         let message = stored.map(|message| {
             let own = message.event.properties.iter();
             let system = message.system_properties();
-            TestMessage {
+            RouteTestMessage {
                 body: message.text().map(Into::into),
                 app_properties: Some(
                     own.map(|(name, value)| (name.clone(), value.clone().unwrap_or_default()))
@@ -236,11 +198,11 @@ impl Trial {
                 ),
             }
         });
-        TestResult {
+        RouteTestResult {
             event: stored.map(|message| message.id()),
             message,
             note: fault.map(|fault| fault.to_string()),
-            ..TestResult::default()
+            ..RouteTestResult::default()
         }
     }
 }

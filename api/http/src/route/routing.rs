@@ -3,7 +3,6 @@
 use actix_web::http::StatusCode;
 use roost_model::Precondition;
 use roost_model::routing::{HubRouting, Routing};
-use utoipa::ToSchema;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -12,59 +11,10 @@ use crate::headers::if_match;
 use crate::offload;
 use crate::respond::{self, Answer};
 
-/// IoT Hub's `properties.routing`. Secrets are read as `****`, and `****` leaves them unchanged.
-#[derive(ToSchema)]
-#[schema(as = Routing, rename_all = "camelCase")]
-#[expect(
-    dead_code,
-    reason = "describes the document that roost_model::routing::Routing writes"
-)]
-struct RoutingSchema {
-    /// A list for each kind: `eventHubs`, `serviceBusQueues`, `serviceBusTopics`, `storageContainers`, `http`,
-    /// `kafka`, `postgresql`, `mqtt`, `amqp`, `nats`, `influxdb`, `objects`. docs/guides/endpoints.md has their members.
-    #[schema(value_type = Option<Object>)]
-    endpoints: (),
-    routes: Option<Vec<RouteSchema>>,
-    /// Takes the telemetry that no route matches.
-    fallback_route: Option<RouteSchema>,
-    enrichments: Option<Vec<EnrichmentSchema>>,
-}
-
-#[derive(ToSchema)]
-#[schema(as = Route, rename_all = "camelCase")]
-#[expect(
-    dead_code,
-    reason = "describes the document that roost_model::routing::Route writes"
-)]
-pub(super) struct RouteSchema {
-    name: String,
-    /// `DeviceMessages` (the default), `TwinChangeEvents`, `DeviceLifecycleEvents`, `DeviceConnectionStateEvents` or
-    /// `DeviceJobLifecycleEvents`.
-    source: Option<String>,
-    /// Absent is true; docs/reference/conditions.md has the language.
-    condition: Option<String>,
-    /// Exactly one.
-    endpoint_names: Vec<String>,
-    is_enabled: Option<bool>,
-}
-
-#[derive(ToSchema)]
-#[schema(as = Enrichment, rename_all = "camelCase")]
-#[expect(
-    dead_code,
-    reason = "describes the document that roost_model::routing::Enrichment writes"
-)]
-struct EnrichmentSchema {
-    key: String,
-    /// `$iothubname`, a path that begins with `$twin`, or any other text.
-    value: String,
-    endpoint_names: Vec<String>,
-}
-
 /// Reads the hub's routing. Roost's own.
 #[utoipa::path(get, path = "/admin/routing", tag = "admin", operation_id = "getRouting",
     responses(
-        (status = 200, body = RoutingSchema, headers(("ETag" = String))),
+        (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
     routing_response(&call.hub().routing())
@@ -73,9 +23,9 @@ pub(crate) async fn get(call: Call) -> Answer {
 /// Replaces the hub's routing. In force in every partition when the answer comes. Roost's own.
 #[utoipa::path(put, path = "/admin/routing", tag = "admin", operation_id = "putRouting",
     params(("If-Match" = Option<String>, Header, description = "The tag of the version to replace")),
-    request_body = RoutingSchema,
+    request_body = roost_admin::Routing,
     responses(
-        (status = 200, body = RoutingSchema, headers(("ETag" = String))),
+        (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
         (status = 400, description = "The first fault, with its place; nothing was changed", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]

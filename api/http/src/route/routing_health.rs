@@ -86,7 +86,7 @@ pub(super) fn dead_letter(partition: usize, letter: SetAside) -> EndpointDeadLet
 }
 
 /// The JSON name of a variant without fields.
-fn variant_name(variant: impl Serialize) -> String {
+pub(super) fn variant_name(variant: impl Serialize) -> String {
     match serde_json::to_value(variant) {
         Ok(Value::String(name)) => name,
         _ => String::new(),

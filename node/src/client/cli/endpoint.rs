@@ -5,9 +5,10 @@ mod health;
 mod members;
 
 use clap::{Args, Subcommand, ValueEnum};
+use roost_admin::Endpoint;
 use serde_json::{Value, json};
 
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{ServiceClient, TargetArgs, endpoint_named, remove_endpoint};
 use crate::output::{Paint, say};
 use members::Members;
 
@@ -138,20 +139,21 @@ enum Kind {
 }
 
 impl Kind {
+    /// The name of its list in the routing document.
     fn list(self) -> &'static str {
         match self {
-            Self::Http => "/endpoints/http",
-            Self::Kafka => "/endpoints/kafka",
-            Self::Objects => "/endpoints/objects",
-            Self::StorageContainer => "/endpoints/storageContainers",
-            Self::Postgresql => "/endpoints/postgresql",
-            Self::Mqtt => "/endpoints/mqtt",
-            Self::Amqp => "/endpoints/amqp",
-            Self::Eventhub => "/endpoints/eventHubs",
-            Self::ServicebusQueue => "/endpoints/serviceBusQueues",
-            Self::ServicebusTopic => "/endpoints/serviceBusTopics",
-            Self::Influxdb => "/endpoints/influxdb",
-            Self::Nats => "/endpoints/nats",
+            Self::Http => "http",
+            Self::Kafka => "kafka",
+            Self::Objects => "objects",
+            Self::StorageContainer => "storageContainers",
+            Self::Postgresql => "postgresql",
+            Self::Mqtt => "mqtt",
+            Self::Amqp => "amqp",
+            Self::Eventhub => "eventHubs",
+            Self::ServicebusQueue => "serviceBusQueues",
+            Self::ServicebusTopic => "serviceBusTopics",
+            Self::Influxdb => "influxdb",
+            Self::Nats => "nats",
         }
     }
 }
@@ -171,11 +173,17 @@ impl EndpointArgs {
                 endpoint,
                 members,
             } => {
-                let mut new = Value::Object(members.read()?);
-                new["name"] = json!(endpoint.name);
+                let new = Endpoint {
+                    name: endpoint.name.clone(),
+                    settings: members.read()?.into_iter().collect(),
+                };
                 let client = endpoint.client()?;
                 client
-                    .change_routing(|all| all.list(kind.list()).map(|list| list.push(new.clone())))
+                    .change_routing(|all| {
+                        let list = all.endpoints.entry(kind.list().to_owned());
+                        list.or_default().push(new.clone());
+                        Ok(())
+                    })
                     .await?;
                 ("created", endpoint)
             }
@@ -196,7 +204,7 @@ impl EndpointArgs {
             EndpointCommand::Delete { endpoint, force } => {
                 endpoint
                     .client()?
-                    .change_routing(|all| all.remove_endpoint(&endpoint.name, force))
+                    .change_routing(|all| remove_endpoint(all, &endpoint.name, force))
                     .await?;
                 ("deleted", endpoint)
             }
@@ -217,11 +225,13 @@ impl OneOrAll {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let changed = client.change_routing(|all| {
             let chosen = match &self.name {
-                Some(name) => vec![all.endpoint(name)?],
-                None => all.endpoints(),
+                Some(name) => vec![endpoint_named(all, name)?],
+                None => all.endpoints.values_mut().flatten().collect(),
             };
             for endpoint in chosen {
-                endpoint["isPaused"] = json!(is_paused.then_some(true));
+                endpoint
+                    .settings
+                    .insert("isPaused".to_owned(), json!(is_paused.then_some(true)));
             }
             Ok(())
         });
@@ -245,9 +255,9 @@ impl Named {
     async fn set(&self, changes: &Value) -> anyhow::Result<()> {
         let client = self.client()?;
         let changed = client.change_routing(|all| {
-            let endpoint = all.endpoint(&self.name)?;
+            let endpoint = endpoint_named(all, &self.name)?;
             for (member, value) in changes.as_object().into_iter().flatten() {
-                endpoint[member] = value.clone();
+                endpoint.settings.insert(member.clone(), value.clone());
             }
             Ok(())
         });

@@ -1,12 +1,11 @@
 //! `roost enrichment …`
 
 use clap::{Args, Subcommand};
-use serde_json::json;
+use roost_admin::Routing;
 
-use crate::client::service::{RoutingDocument, ServiceClient, TargetArgs, text_of};
+use crate::client::service::{ServiceClient, TargetArgs, position_of};
 use crate::output::{Paint, Table, say, tell};
 
-const LIST: &str = "/enrichments";
 const EXAMPLES: &str = "\
 Examples:
   roost enrichment create site '$twin.tags.site' --endpoints archive,alarms
@@ -61,14 +60,16 @@ impl EnrichmentArgs {
             EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target, Some(new)),
             EnrichmentCommand::Delete { key, target } => ("deleted", key, target, None),
         };
-        let change = |all: &mut RoutingDocument| {
+        let change = |all: &mut Routing| {
             if !matches!(self.command, EnrichmentCommand::Create(_)) {
-                let place = all.place(LIST, "key", key)?;
-                all.list(LIST)?.remove(place);
+                let keys = all.enrichments.iter().map(|one| &one.key);
+                let position = position_of("enrichment", keys, key)?;
+                all.enrichments.remove(position);
             }
-            let new = new
-                .map(|new| json!({"key": key, "value": new.value, "endpointNames": new.endpoints}));
-            all.list(LIST).map(|list| list.extend(new))
+            all.enrichments.extend(new.map(|new| {
+                roost_admin::Enrichment::new(key.clone(), new.value.clone(), new.endpoints.clone())
+            }));
+            Ok(())
         };
         ServiceClient::new(&target.resolve()?)?
             .change_routing(change)
@@ -79,15 +80,10 @@ impl EnrichmentArgs {
 }
 
 async fn list(target: &TargetArgs) -> anyhow::Result<()> {
-    let mut document = ServiceClient::new(&target.resolve()?)?.routing().await?;
+    let routing = ServiceClient::new(&target.resolve()?)?.routing().await?;
     let mut table = Table::new(["key", "value", "endpoints"]);
-    for one in document.list(LIST)? {
-        let endpoints: Vec<String> = serde_json::from_value(one["endpointNames"].take())?;
-        table.row([
-            text_of(one, "key").to_owned(),
-            text_of(one, "value").to_owned(),
-            endpoints.join(", "),
-        ]);
+    for one in routing.enrichments {
+        table.row([one.key, one.value, one.endpoint_names.join(", ")]);
     }
     tell!("{table}");
     Ok(())

@@ -9,8 +9,9 @@ use roost_model::job::JobId;
 use serde_json::{Value, json};
 
 use crate::client::service::{ServiceClient, TargetArgs};
-use crate::output::{Table, json, one_line, say, tell};
-pub(super) use show::{print_preview, text};
+pub(super) use crate::output::value_text as text;
+use crate::output::{Table, json, say, tell, value_text};
+pub(super) use show::print_preview;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -201,10 +202,10 @@ async fn list(common: &Common, status: Option<&str>) -> anyhow::Result<()> {
     }
     let mut table = Table::new(["job", "start", "status", "devices"]);
     for job in &jobs {
-        let id = one_line(&text(&job["jobId"])).into_owned();
+        let id = value_text(&job["jobId"]);
         table.row([
             id,
-            text(&job["startTime"]),
+            value_text(&job["startTime"]),
             show::state(job),
             show::counts(job),
         ]);

@@ -4,11 +4,12 @@ mod test;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use roost_admin::{Route, Routing};
 use roost_model::routing::{Condition, FALLBACK_NAME, RouteSource};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::input;
-use crate::client::service::{RoutingDocument, ServiceClient, TargetArgs, text_of};
+use crate::client::service::{ServiceClient, TargetArgs, route_position};
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
 
 const EXAMPLES: &str = "\
@@ -111,23 +112,25 @@ impl RouteArgs {
             RouteCommand::List { json, target } => return list(&connect(&target)?, json).await,
             RouteCommand::Test(args) => return args.execute().await,
             RouteCommand::Show(Named { name, target }) => {
+                let routing = connect(&target)?.routing().await?;
                 say!(
                     "{}",
-                    pretty_json(connect(&target)?.routing().await?.route(&name)?)?
+                    pretty_json(&routing.routes[route_position(&routing, &name)?])?
                 );
                 return Ok(());
             }
             RouteCommand::Export(target) => {
-                say!("{}", pretty_json(&connect(&target)?.routing().await?.0)?);
+                say!("{}", pretty_json(&connect(&target)?.routing().await?)?);
                 return Ok(());
             }
             RouteCommand::Create(Change { route, members }) => {
-                let mut new = json!({"name": route.name});
+                let mut new = Route::new(&route.name);
                 members.apply(&mut new)?;
                 let client = connect(&route.target)?;
                 client
                     .change_routing(|all| {
-                        all.list("/routes").map(|routes| routes.push(new.clone()))
+                        all.routes.push(new.clone());
+                        Ok(())
                     })
                     .await?;
                 ("created", route.name)
@@ -135,7 +138,10 @@ impl RouteArgs {
             RouteCommand::Update(Change { route, members }) => {
                 let client = connect(&route.target)?;
                 client
-                    .change_routing(|all| members.apply(all.route(&route.name)?))
+                    .change_routing(|all| {
+                        let position = route_position(all, &route.name)?;
+                        members.apply(&mut all.routes[position])
+                    })
                     .await?;
                 if members.enabled == Some(false) {
                     eprintln!(
@@ -147,15 +153,19 @@ impl RouteArgs {
             RouteCommand::Delete(Named { name, target }) => {
                 let client = connect(&target)?;
                 let deleted = client.change_routing(|all| {
-                    let place = all.place("/routes", "name", &name)?;
-                    all.list("/routes").map(|routes| drop(routes.remove(place)))
+                    let position = route_position(all, &name)?;
+                    all.routes.remove(position);
+                    Ok(())
                 });
                 deleted.await?;
                 ("deleted", name)
             }
             RouteCommand::Fallback { members, target } => {
                 connect(&target)?
-                    .change_routing(|all| members.apply(&mut all.0["fallbackRoute"]))
+                    .change_routing(|all| {
+                        let new = || Route::new(FALLBACK_NAME);
+                        members.apply(all.fallback_route.get_or_insert_with(new))
+                    })
                     .await?;
                 ("updated", FALLBACK_NAME.to_owned())
             }
@@ -169,23 +179,23 @@ impl RouteArgs {
 }
 
 impl Members {
-    fn apply(&self, route: &mut Value) -> anyhow::Result<()> {
+    fn apply(&self, route: &mut Route) -> anyhow::Result<()> {
         self.condition.as_deref().map(check_condition).transpose()?;
-        let given = [
-            (
-                "endpointNames",
-                json!(self.endpoint_name.as_ref().map(|name| [name])),
-            ),
-            ("source", json!(self.source_type)),
-            ("condition", json!(self.condition)),
-            ("isEnabled", json!(self.enabled)),
-        ];
-        if given.iter().all(|(_, value)| value.is_null()) {
+        if self.endpoint_name.is_none()
+            && self.source_type.is_none()
+            && self.condition.is_none()
+            && self.enabled.is_none()
+        {
             bail!("give --endpoint-name, --source-type, --condition or --enabled");
         }
-        for (member, value) in given.into_iter().filter(|(_, value)| !value.is_null()) {
-            route[member] = value;
+        if let Some(name) = &self.endpoint_name {
+            route.endpoint_names = vec![name.clone()];
         }
+        if let Some(source) = self.source_type {
+            route.source = format!("{source:?}");
+        }
+        route.condition = self.condition.clone().or(route.condition.take());
+        route.is_enabled = self.enabled.unwrap_or(route.is_enabled);
         Ok(())
     }
 }
@@ -219,11 +229,11 @@ async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
     if let Some(inner) = routing_within(&serde_json::from_str(document.get())?)? {
         document = serde_json::value::to_raw_value(inner)?;
     }
-    let before = client.routing().await?.names()?;
+    let before = names(&client.routing().await?);
     let saved = client
         .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
         .await?;
-    let after = RoutingDocument(saved.json().await?).names()?;
+    let after = names(&saved.json().await?);
     for name in before
         .iter()
         .filter(|name| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name)))
@@ -231,6 +241,32 @@ async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
         say!("{} {name}", Paint::stdout().strong("removed"));
     }
     list(client, false).await
+}
+
+/// Everything in a routing, each as `endpoint archive` and so on.
+fn names(routing: &Routing) -> Vec<String> {
+    let endpoints = routing
+        .endpoints
+        .values()
+        .flatten()
+        .map(|one| format!("endpoint {}", one.name));
+    let routes = routing
+        .routes
+        .iter()
+        .map(|one| format!("route {}", one.name));
+    let enrichments = routing
+        .enrichments
+        .iter()
+        .map(|one| format!("enrichment {}", one.key));
+    let fallback = routing
+        .fallback_route
+        .as_ref()
+        .map(|_| "the fallback route".to_owned());
+    endpoints
+        .chain(routes)
+        .chain(enrichments)
+        .chain(fallback)
+        .collect()
 }
 
 /// The routing in what `az iot hub show` prints, in its `properties`, or in a template with one hub.
@@ -254,24 +290,20 @@ fn routing_within(document: &Value) -> anyhow::Result<Option<&Value>> {
 }
 
 async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
-    let mut document = client.routing().await?;
-    let mut routes = document.list("/routes")?.clone();
-    routes.extend(document.0.get("fallbackRoute").cloned());
+    let routing = client.routing().await?;
+    let routes = Vec::from_iter(routing.all_routes());
     if json {
         say!("{}", pretty_json(&routes)?);
         return Ok(());
     }
     let mut table = Table::new(["route", "source", "endpoint", "enabled", "condition"]);
-    for route in &routes {
+    for route in routes {
         table.row([
-            text_of(route, "name").to_owned(),
-            text_of(route, "source").to_owned(),
-            route["endpointNames"][0]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned(),
-            route["isEnabled"].to_string(),
-            route["condition"].as_str().unwrap_or("true").to_owned(),
+            route.name.clone(),
+            route.source.clone(),
+            route.endpoint_names.join(", "),
+            route.is_enabled.to_string(),
+            route.condition.as_deref().unwrap_or("true").to_owned(),
         ]);
     }
     tell!("{table}");

@@ -6,7 +6,7 @@ use roost_model::DeviceId;
 use super::show;
 use crate::client::cli::input::device_id;
 use crate::client::service::{ServiceClient, TargetArgs};
-use crate::output::{Paint, Table, json, say, tell};
+use crate::output::{Paint, Table, json, say, tell, value_text};
 
 /// List, delete or resubmit a device's dead letters
 #[derive(Debug, Args)]
@@ -72,10 +72,10 @@ impl DeadLettersArgs {
                     continue;
                 }
                 table.row([
-                    show::text(letter, "sequenceNumber"),
-                    show::text(letter, "reason"),
-                    show::text(letter, "deadLetteredTimeUtc"),
-                    show::text(letter, "enqueuedTimeUtc"),
+                    value_text(&letter["sequenceNumber"]),
+                    value_text(&letter["reason"]),
+                    value_text(&letter["deadLetteredTimeUtc"]),
+                    value_text(&letter["enqueuedTimeUtc"]),
                     show::message_id(letter),
                     show::body(letter),
                 ]);

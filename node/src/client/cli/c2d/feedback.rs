@@ -4,10 +4,9 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::show;
 use crate::client::cli::duration;
 use crate::client::service::{ServiceClient, TargetArgs};
-use crate::output::{Paint, json, one_line, say};
+use crate::output::{Paint, json, one_line, say, value_text};
 
 /// The interval of polls while there is no feedback.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,10 +55,10 @@ impl FeedbackArgs {
             return Ok(());
         }
         let paint = Paint::stdout();
-        let status = show::text(record, "statusCode");
-        let device = show::text(record, "deviceId");
-        let id = show::text(record, "originalMessageId");
-        let at = show::text(record, "enqueuedTimeUtc");
+        let status = value_text(&record["statusCode"]);
+        let device = value_text(&record["deviceId"]);
+        let id = value_text(&record["originalMessageId"]);
+        let at = value_text(&record["enqueuedTimeUtc"]);
         let status = if status == "Success" {
             paint.good(status)
         } else {

@@ -6,7 +6,7 @@ use roost_model::DeviceId;
 use super::show;
 use crate::client::cli::input::device_id;
 use crate::client::service::{ServiceClient, TargetArgs};
-use crate::output::{Table, json, say, tell};
+use crate::output::{Table, json, say, tell, value_text};
 
 /// List the messages that wait for a device; they stay where they are
 #[derive(Debug, Args)]
@@ -41,10 +41,10 @@ impl ListArgs {
                     continue;
                 }
                 table.row([
-                    show::text(message, "sequenceNumber"),
-                    show::text(message, "enqueuedTimeUtc"),
-                    show::text(message, "expiryTimeUtc"),
-                    show::text(message, "deliveryCount"),
+                    value_text(&message["sequenceNumber"]),
+                    value_text(&message["enqueuedTimeUtc"]),
+                    value_text(&message["expiryTimeUtc"]),
+                    value_text(&message["deliveryCount"]),
                     show::message_id(message),
                     show::body(message),
                 ]);

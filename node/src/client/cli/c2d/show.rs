@@ -2,15 +2,6 @@
 
 use serde_json::Value;
 
-/// A field as a string.
-pub(super) fn text(document: &Value, member: &str) -> String {
-    match document.get(member) {
-        Some(Value::String(text)) => text.clone(),
-        None | Some(Value::Null) => String::new(),
-        Some(other) => other.to_string(),
-    }
-}
-
 /// The body on one line, or its size.
 pub(super) fn body(document: &Value) -> String {
     const MOST: usize = 60;
@@ -52,13 +43,5 @@ mod tests {
         let long = "x".repeat(61);
         assert!(body(&json!({ "bodyText": long })).ends_with('…'));
         assert_eq!(body(&json!({ "body": "AAAA" })), "(3 bytes)");
-    }
-
-    #[test]
-    fn members_are_shown_whatever_they_are() {
-        let document = json!({ "a": 1, "b": "x", "c": null });
-        assert_eq!(text(&document, "a"), "1");
-        assert_eq!(text(&document, "b"), "x");
-        assert_eq!(text(&document, "c") + &text(&document, "d"), "");
     }
 }

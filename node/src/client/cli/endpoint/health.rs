@@ -5,7 +5,7 @@ use clap::Args;
 use roost_admin::{EndpointHealth, EndpointPartition, RoutingHealth};
 use serde_json::json;
 
-use crate::client::service::{Received, ServiceClient, TargetArgs};
+use crate::client::service::{Received, ServiceClient, TargetArgs, endpoint_named};
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
 
 /// How many of the latest dead letters are shown.
@@ -69,16 +69,16 @@ impl ListArgs {
 impl ShowArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.list.target.resolve()?)?;
-        let settings = client.routing().await?.endpoint(&self.name)?.take();
+        let endpoint = endpoint_named(&mut client.routing().await?, &self.name)?.clone();
         let all = health(&client).await?;
         let mut endpoints = all.value.iter().zip(all.items());
         let (one, as_received) = endpoints
-            .find(|(one, _)| settings["name"] == one.endpoint_id)
+            .find(|(one, _)| endpoint.name == one.endpoint_id)
             .context("the endpoint is gone")?;
         if self.list.json {
             say!(
                 "{}",
-                pretty_json(&json!({"endpoint": settings, "health": as_received}))?
+                pretty_json(&json!({"endpoint": endpoint, "health": as_received}))?
             );
             return Ok(());
         }
@@ -88,12 +88,7 @@ impl ShowArgs {
             one_line(&one.kind),
             status(one)
         );
-        for (member, value) in settings
-            .as_object()
-            .into_iter()
-            .flatten()
-            .filter(|(member, _)| *member != "name")
-        {
+        for (member, value) in &endpoint.settings {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned);

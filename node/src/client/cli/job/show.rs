@@ -7,20 +7,11 @@ use roost_model::job::JobId;
 use serde_json::Value;
 
 use crate::client::service::ServiceClient;
-use crate::output::{Bar, one_line, pretty_json, say};
+use crate::output::{Bar, pretty_json, say, value_text};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A node or a leader may be away this long while a job is followed.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// A string as it is, nothing for null, and anything else as JSON.
-pub(in crate::client::cli) fn text(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => one_line(text).into_owned(),
-        other => one_line(&other.to_string()).into_owned(),
-    }
-}
 
 pub(in crate::client::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::Result<()> {
     if as_json {
@@ -28,12 +19,19 @@ pub(in crate::client::cli) fn print_preview(preview: &Value, as_json: bool) -> a
         return Ok(());
     }
     let list = |field: &str| {
-        Vec::from_iter(preview[field].as_array().into_iter().flatten().map(text)).join(", ")
+        Vec::from_iter(
+            preview[field]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(value_text),
+        )
+        .join(", ")
     };
     print_fields([
-        ("devices", text(&preview["deviceCount"])),
-        ("connected", text(&preview["connectedCount"])),
-        ("would fail", text(&preview["refusedCount"])),
+        ("devices", value_text(&preview["deviceCount"])),
+        ("connected", value_text(&preview["connectedCount"])),
+        ("would fail", value_text(&preview["refusedCount"])),
         ("waves", list("waves")),
         ("such as", list("sample")),
     ]);
@@ -47,16 +45,16 @@ pub(super) fn print(job: &Value, as_json: bool) -> anyhow::Result<()> {
         return Ok(());
     }
     print_fields([
-        ("job", text(&job["jobId"])),
+        ("job", value_text(&job["jobId"])),
         ("status", state(job)),
-        ("reason", text(&job["rolloutStatus"]["reason"])),
-        ("where", text(&job["queryCondition"])),
-        ("retry of", text(&job["retryOf"])),
-        ("twin", text(&job["updateTwin"])),
-        ("method", text(&job["cloudToDeviceMethod"])),
-        ("rollout", text(&job["rollout"])),
-        ("start", text(&job["startTime"])),
-        ("end", text(&job["endTime"])),
+        ("reason", value_text(&job["rolloutStatus"]["reason"])),
+        ("where", value_text(&job["queryCondition"])),
+        ("retry of", value_text(&job["retryOf"])),
+        ("twin", value_text(&job["updateTwin"])),
+        ("method", value_text(&job["cloudToDeviceMethod"])),
+        ("rollout", value_text(&job["rollout"])),
+        ("start", value_text(&job["startTime"])),
+        ("end", value_text(&job["endTime"])),
         ("devices", counts(job)),
     ]);
     Ok(())
@@ -69,7 +67,7 @@ fn print_fields<const N: usize>(fields: [(&str, String); N]) {
 }
 
 pub(super) fn state(job: &Value) -> String {
-    let (status, rollout) = (text(&job["status"]), &job["rolloutStatus"]);
+    let (status, rollout) = (value_text(&job["status"]), &job["rolloutStatus"]);
     match (
         rollout["state"].as_str(),
         job["rollout"]["waves"].as_array(),
@@ -100,21 +98,25 @@ fn count(job: &Value, kind: &str) -> u64 {
 
 /// A row of `roost job devices`.
 pub(super) fn record(record: &Value) -> [String; 5] {
-    let mut name = text(&record["deviceId"]);
+    let mut name = value_text(&record["deviceId"]);
     name.extend(
         record["moduleId"]
             .as_str()
             .map(|module| format!("/{module}")),
     );
     let outcome = match &record["error"] {
-        Value::Null => text(&record["outcome"]["deviceMethodResponse"]),
-        error => format!("{}: {}", text(&error["code"]), text(&error["description"])),
+        Value::Null => value_text(&record["outcome"]["deviceMethodResponse"]),
+        error => format!(
+            "{}: {}",
+            value_text(&error["code"]),
+            value_text(&error["description"])
+        ),
     };
     [
         name,
-        text(&record["status"]),
-        text(&record["wave"]),
-        text(&record["attempts"]),
+        value_text(&record["status"]),
+        value_text(&record["wave"]),
+        value_text(&record["attempts"]),
         outcome,
     ]
 }

@@ -2,12 +2,13 @@
 
 use clap::Args;
 use reqwest::Method;
+use roost_admin::{Route, RouteTestResult};
 use roost_model::routing::RouteSource;
 use serde_json::{Value, json};
 
 use super::check_condition;
 use crate::client::cli::input;
-use crate::client::service::{ServiceClient, TargetArgs, text_of};
+use crate::client::service::{Received, ServiceClient, TargetArgs, route_position};
 use crate::output::{Paint, Table, one_line, pretty_json, say, tell};
 
 /// Try routes on a message of the stream, or on one that is made up; nothing is sent
@@ -52,12 +53,15 @@ impl TestArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         self.condition.as_deref().map(check_condition).transpose()?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let mut document = client.routing().await?;
+        let routing = client.routing().await?;
         let mut request = self.message()?;
         let mut routes = match (&self.name, &self.condition) {
-            (Some(name), _) => vec![document.route(name)?.clone()],
+            (Some(name), _) => vec![routing.routes[route_position(&routing, name)?].clone()],
             (None, Some(condition)) => {
-                vec![json!({"name": "-", "condition": condition, "source": self.source_type})]
+                let mut route = Route::new("-");
+                route.condition = Some(condition.clone());
+                route.source = format!("{:?}", self.source_type);
+                vec![route]
             }
             (None, None) => Vec::new(),
         };
@@ -74,14 +78,13 @@ impl TestArgs {
                 &request,
             )
             .await?;
-        let answer: Value = answer.json().await?;
+        let answer: Received<RouteTestResult> = answer.json().await?;
         if self.json {
             say!("{}", pretty_json(&answer)?);
             return Ok(());
         }
         if routes.is_empty() {
-            routes = document.list("/routes")?.clone();
-            routes.extend(document.0.get("fallbackRoute").cloned());
+            routes.extend(routing.all_routes().cloned());
         }
         print(&answer, &routes);
         Ok(())
@@ -117,54 +120,45 @@ impl TestArgs {
     }
 }
 
-fn print(answer: &Value, routes: &[Value]) {
-    let (paint, message) = (Paint::stdout(), &answer["message"]);
-    if let Some(event) = answer["event"].as_str() {
-        let system = &message["systemProperties"];
-        let (device, time) = (
-            text_of(system, "connectionDeviceId"),
-            text_of(system, "enqueuedTime"),
-        );
+fn print(answer: &RouteTestResult, routes: &[Route]) {
+    if let (Some(event), Some(message)) = (&answer.event, &answer.message) {
+        let paint = Paint::stdout();
+        let system = |name: &str| {
+            let properties = message.system_properties.as_ref();
+            properties
+                .and_then(|all| all.get(name))
+                .cloned()
+                .unwrap_or_default()
+        };
+        let (device, time) = (system("connectionDeviceId"), system("enqueuedTime"));
         say!(
-            "event {} of {}, {time}",
+            "event {} of {}, {}",
             paint.strong(event),
-            paint.name(one_line(device))
+            paint.name(device),
+            one_line(&time)
         );
         say!(
             "  properties  {}",
-            one_line(&message["appProperties"].to_string())
+            one_line(&json!(message.app_properties).to_string())
         );
         say!(
             "  body        {:.400}\n",
-            one_line(message["body"].as_str().unwrap_or("(no text)"))
+            one_line(message.body.as_deref().unwrap_or("(no text)"))
         );
     }
-    let (mut table, mut misses_body) = (
-        Table::new(["route", "result", "endpoint", "condition"]),
-        false,
-    );
+    let mut table = Table::new(["route", "result", "endpoint", "condition"]);
+    let mut misses_body = false;
     for route in routes {
-        let name = text_of(route, "name");
-        let Some(result) = answer["result"]
-            .as_str()
-            .or(answer["results"][name].as_str())
-        else {
+        let Some(result) = answer.result.as_ref().or(answer.results.get(&route.name)) else {
             continue;
         };
-        let condition = route["condition"].as_str().unwrap_or("true");
+        let condition = route.condition.as_deref().unwrap_or("true");
         misses_body |= result != "true" && condition.to_ascii_lowercase().contains("$body");
-        table.row(
-            [
-                name,
-                result,
-                route["endpointNames"][0].as_str().unwrap_or("-"),
-                condition,
-            ]
-            .map(str::to_owned),
-        );
+        let endpoint = route.endpoint_names.first().map_or("-", String::as_str);
+        table.row([route.name.as_str(), result.as_str(), endpoint, condition].map(str::to_owned));
     }
     tell!("{table}");
-    if let Some(note) = answer["note"].as_str().filter(|_| misses_body) {
+    if let Some(note) = answer.note.as_deref().filter(|_| misses_body) {
         say!("\n{}", one_line(note));
     }
 }

@@ -1,11 +1,9 @@
 //! A twin for people.
 
-use std::borrow::Cow;
-
 use roost_model::Identity;
 use serde_json::Value;
 
-use crate::output::{Paint, one_line, pretty_json, say};
+use crate::output::{Paint, pretty_json, say, value_text};
 
 /// Prints the sections without `$metadata`, each with its `$version`.
 pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
@@ -16,7 +14,7 @@ pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
         ("etag", "etag"),
         ("version", "version"),
     ] {
-        say!("  {label:<12}{}", one_line(&text(&twin[member])));
+        say!("  {label:<12}{}", value_text(&twin[member]));
     }
     let properties = &twin["properties"];
     for (label, section) in [
@@ -42,11 +40,4 @@ fn plain(section: &Value) -> Value {
         object.remove("$version");
     }
     plain
-}
-
-fn text(value: &Value) -> Cow<'_, str> {
-    match value.as_str() {
-        Some(text) => text.into(),
-        None => value.to_string().into(),
-    }
 }
