@@ -19,7 +19,8 @@ use crate::limits::{
 };
 
 /// The kinds of events that a hub can emit about its devices.
-const EMITTED_SOURCES: [MessageSource; 5] = [
+const EMITTED_SOURCES: [MessageSource; 6] = [
+    MessageSource::DigitalTwinChange,
     MessageSource::TwinChange,
     MessageSource::DeviceLifecycle,
     MessageSource::DeviceConnectionState,

@@ -3,13 +3,16 @@
 //! Every node has all documents in memory. The meta group replicates them, backs them up, restores them and deletes
 //! them with their hub without knowing what they mean. What grows with the number of devices belongs in the partitions.
 //!
-//! A new kind is a type that implements [`Document`], and a line in the table at the end of this file.
+//! A new kind is a type that implements [`Document`], and a line in the table at the end of this file. The type of
+//! an *opaque* kind lives in a crate above this one, which validates it whenever it reads it.
 
 mod ceilings;
 mod device_configuration;
 mod files;
 mod jobs;
+mod mqtt;
 mod section;
+mod throttle;
 mod tunnels;
 
 use std::sync::Arc;
@@ -20,11 +23,13 @@ use thiserror::Error;
 pub use self::ceilings::Ceilings;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
-    DeviceConfiguration, Layer, Layering, PathOwner,
+    ContentKind, Deployment, DeviceConfiguration, Layer, Layering, ModulesContent, PathOwner,
 };
 pub use self::files::FileStoreSettings;
 pub use self::jobs::JobSettings;
+pub use self::mqtt::MqttSettings;
 pub use self::section::SettingsSection;
+pub use self::throttle::{ThrottleMode, ThrottleSettings};
 pub use self::tunnels::TunnelSettings;
 use crate::codec::{self, CodecError, Version};
 use crate::etag::ETag;
@@ -108,7 +113,9 @@ impl std::fmt::Debug for StoredDocument {
 }
 
 macro_rules! kinds {
-    ($($kind:ident $name:literal since $level:expr;)*) => {
+    (@validate $kind:ident $stored:ident) => { Document::validate(&$stored.read::<$kind>()?) };
+    (@validate $kind:ident $stored:ident opaque) => { Ok(()) };
+    ($($kind:ident $name:literal $(as $opaque:ident)?, since $level:expr;)*) => {
         /// The kinds of documents, each named as the type of its content. Their order is the encoding: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
         #[non_exhaustive]
@@ -137,7 +144,7 @@ macro_rules! kinds {
             /// The document's first fault.
             pub fn validate(self, stored: &StoredDocument) -> Result<(), InvalidDocument> {
                 match self {
-                    $(Self::$kind => Document::validate(&stored.read::<$kind>()?),)*
+                    $(Self::$kind => kinds!(@validate $kind stored $($opaque)?),)*
                 }
             }
         }
@@ -145,10 +152,15 @@ macro_rules! kinds {
 }
 
 kinds! {
-    Ceilings "ceilings" since Level::DOCUMENTS;
-    FileStoreSettings "settings of files" since Level::DOCUMENTS;
-    TunnelSettings "tunnel settings" since Level::DOCUMENTS;
-    JobSettings "settings of jobs" since Level::DOCUMENTS;
-    DeviceConfiguration "the configuration" since Level::DOCUMENTS;
-    ConfigurationRemovals "deleted configurations" since Level::DOCUMENTS;
+    Ceilings "ceilings", since Level::DOCUMENTS;
+    FileStoreSettings "settings of files", since Level::DOCUMENTS;
+    TunnelSettings "tunnel settings", since Level::DOCUMENTS;
+    JobSettings "settings of jobs", since Level::DOCUMENTS;
+    DeviceConfiguration "the configuration", since Level::DOCUMENTS;
+    ConfigurationRemovals "deleted configurations", since Level::DOCUMENTS;
+    MqttSettings "settings of plain MQTT", since Level::DOCUMENTS;
+    Profile "the profile" as opaque, since Level::DOCUMENTS;
+    ProvisioningSettings "settings of provisioning" as opaque, since Level::DOCUMENTS;
+    EnrollmentGroup "the enrollment group" as opaque, since Level::DOCUMENTS;
+    ThrottleSettings "settings of throttling", since Level::DOCUMENTS;
 }

@@ -6,6 +6,13 @@ use thiserror::Error;
 
 use crate::id::{DeviceId, Generation};
 
+/// The module of the Edge runtime that runs the others.
+pub const EDGE_AGENT: &str = "$edgeAgent";
+/// The module of the Edge runtime that acts for the devices and modules below it.
+pub const EDGE_HUB: &str = "$edgeHub";
+/// `managedBy` of the modules that the Edge runtime manages.
+pub const EDGE_MODULE_OWNER: &str = "iotEdge";
+
 const PREFIX: &str = "ms-azure-iot-edge://";
 
 /// Why a text is not a scope.

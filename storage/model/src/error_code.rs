@@ -57,6 +57,9 @@ error_codes! {
     InvalidDeviceScope = 400028;
     InvalidPolicyKey = 400035;
     BulkRegenerateDeviceKeyOperationFailure = 400036;
+    CustomAllocationFailed = 400207;
+    CustomAllocationIotHubNotSpecified = 400208;
+    CustomAllocationUnauthorizedAccess = 400209;
     CannotRegisterModuleToModule = 400301;
     IotHubNotFound = 401001;
     IotHubUnauthorizedAccess = 401002;
@@ -71,6 +74,7 @@ error_codes! {
     OperationNotAvailableInCurrentTier = 403010;
     DeviceDisabled = 403012;
     DeviceMaximumInFlightMethodsExceeded = 403800;
+    GenericNotFound = 404000;
     DeviceNotFound = 404001;
     JobNotFound = 404002;
     AmqpAddressNotFound = 404006;
@@ -78,6 +82,7 @@ error_codes! {
     ModuleNotFound = 404010;
     DeviceNotOnline = 404103;
     DeviceConnectionClosedRemotely = 404104;
+    EnrollmentNotFound = 404201;
     ConfigurationNotFound = 404301;
     GenericConflict = 409000;
     DeviceAlreadyExists = 409001;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::id::{ConnectionEpoch, DeviceId};
 use crate::key::KeyFingerprint;
 use crate::permission::Permissions;
 use crate::policy::SharedAccessPolicy;
@@ -17,6 +18,29 @@ pub enum Grant {
     Policy { name: String, key: KeyFingerprint },
     /// A certificate authority of the hub.
     Authority(AuthorityGrant),
+    /// A password of the device's [login](crate::plain::Login). Since level 6.
+    Password,
+    /// A gateway above the device. Since level 6.
+    Gateway(Box<GatewayGrant>),
+}
+
+/// A gateway's word for an identity below it. Its parts live in other partitions, whose leaders are asked.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
+pub struct GatewayGrant {
+    /// The Edge device that has connected for the identity.
+    pub gateway: DeviceId,
+    /// The scopes of the Edge devices from the identity up to that one.
+    pub scopes: Vec<String>,
+    pub proof: GatewayProof,
+}
+
+/// What a gateway's own authentication rests on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
+pub enum GatewayProof {
+    /// A key that may sign for its `$edgeHub`.
+    Key(KeyFingerprint),
+    /// Its plain MQTT session.
+    Session(ConnectionEpoch),
 }
 
 impl Grant {
@@ -27,7 +51,7 @@ impl Grant {
         trust: &TrustStore,
     ) -> bool {
         match self {
-            Self::Own => true,
+            Self::Own | Self::Password | Self::Gateway(_) => true,
             Self::Policy { name, key } => policies.get(name).is_some_and(|policy| {
                 policy.permissions.contains(Permissions::DEVICE_CONNECT)
                     && policy.keys().iter().any(|one| one.fingerprint() == *key)

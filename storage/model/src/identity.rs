@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use crate::channel::Channels;
 use crate::codec::{self, CodecError};
-pub use crate::edge_scope::{EdgeScope, InvalidScope};
+pub use crate::edge_scope::{EDGE_AGENT, EDGE_HUB, EDGE_MODULE_OWNER, EdgeScope, InvalidScope};
 pub use ending::{DetachReason, Ending};
 
 use crate::etag::ETag;

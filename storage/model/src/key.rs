@@ -157,7 +157,9 @@ impl SymmetricKeys {
 }
 
 /// Identifies a key without revealing it: the first bytes of its SHA-256.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
+)]
 pub struct KeyFingerprint([u8; 8]);
 
 #[cfg(test)]

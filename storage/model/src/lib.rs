@@ -21,6 +21,10 @@
 //! | [`query`] | the query language over twins |
 //! | [`routing`] | routes, endpoints and the language of their conditions |
 //! | [`device_stream`] | ids, paths and summaries of device streams |
+//! | [`plain`] | logins, publishes and retained messages of plain MQTT devices |
+//! | [`digital_twin`] | the Plug and Play view of a twin |
+//! | [`history`], [`feed`], [`throttle`] | past connections, the feed of operations, shares of rate limits |
+//! | [`kv`] | key-value entries in partitions |
 //! | [`partition_hash`] | which partition a device lives in |
 //! | [`error_code`], [`limits`] | the numbers of the service contract |
 //! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
@@ -35,6 +39,7 @@ pub mod codec;
 pub mod configuration;
 pub mod connection_string;
 pub mod device_stream;
+pub mod digital_twin;
 pub mod document;
 pub mod duration;
 mod edge_scope;
@@ -42,17 +47,21 @@ pub mod error_code;
 pub mod etag;
 pub mod event;
 pub mod exact;
+pub mod feed;
 pub mod file;
 pub mod grant;
+pub mod history;
 pub mod id;
 pub mod identity;
 pub mod job;
 pub mod key;
+pub mod kv;
 pub mod level;
 pub mod limits;
 pub mod nearest;
 pub mod partition_hash;
 pub mod permission;
+pub mod plain;
 pub mod policy;
 pub mod query;
 pub mod queue;
@@ -60,6 +69,7 @@ pub mod routing;
 pub mod sas;
 pub mod sequence;
 pub mod text;
+pub mod throttle;
 pub mod time;
 pub mod twin;
 pub mod x509;
@@ -78,7 +88,7 @@ pub use event::{
     MessageSource, Origin, Record, RecordError, StoredBatch, SystemProperty, encode_record,
     identity_key,
 };
-pub use grant::Grant;
+pub use grant::{GatewayGrant, GatewayProof, Grant};
 pub use id::{
     ConnectionEpoch, DeviceId, Generation, HubName, Identity, Incarnation, InvalidHubName,
     InvalidId, InvalidNumber, ModuleId, NoNewId, NodeId, PartitionId, UnitId,

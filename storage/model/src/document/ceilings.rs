@@ -6,7 +6,10 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde_json::{Map, Value};
 
-use super::{Document, DocumentKind, InvalidDocument};
+use super::{
+    Document, DocumentKind, FileStoreSettings, InvalidDocument, JobSettings, MqttSettings,
+    SettingsSection, ThrottleSettings, TunnelSettings,
+};
 use crate::byte_size::ByteSize;
 use crate::configuration::{HubConfiguration, InvalidConfiguration};
 use crate::duration;
@@ -14,6 +17,23 @@ use crate::id::HubName;
 
 const AGE: &str = "retention.age";
 const SIZE: &str = "retention.partition_size";
+const SIZES: [&str; 4] = [
+    SIZE,
+    "files.max_total_size",
+    "files.max_file_size",
+    "mqtt.max_retained_bytes",
+];
+/// The settings of other sections that can have a ceiling, beside those sizes and all limits of `throttle`.
+const COUNTS: [&str; 8] = [
+    "jobs.max_configurations",
+    "mqtt.max_children",
+    "mqtt.max_retained_topics",
+    "mqtt.max_stream_sessions",
+    "mqtt.max_subscriptions",
+    "tunnels.max_new_per_second",
+    "tunnels.max_open",
+    "tunnels.max_per_device",
+];
 const DEFAULT_TTL: &str = "limits.devicebound_ttl_seconds";
 const LONGEST_TTL: &str = "limits.max_devicebound_ttl_seconds";
 
@@ -43,10 +63,26 @@ impl Ceilings {
         let sample = HubName::parse("hub").map_err(|error| invalid("name", error))?;
         let sample = HubConfiguration::new(sample);
         let (known, mut changed) = (values(&sample), self.clone());
+        let rates = section_values(&ThrottleSettings::default());
         for (setting, value) in changes {
-            if !known.contains_key(setting) {
-                let problem = "has no ceiling: name retention.age, retention.partition_size or one of limits.*";
+            let is_rate = rates.contains_key(setting);
+            let name = setting.as_str();
+            if !known.contains_key(setting)
+                && !is_rate
+                && !SIZES.contains(&name)
+                && !COUNTS.contains(&name)
+            {
+                let others = [&SIZES[1..], &COUNTS[..]].concat().join(", ");
+                let problem = format!(
+                    "has no ceiling: name retention.age, retention.partition_size, one of limits.* or throttle.*, or {others}"
+                );
                 return Err(invalid(setting, problem));
+            }
+            if is_rate && *value == 0 {
+                return Err(invalid(
+                    setting,
+                    "must be at least 1; null removes a ceiling",
+                ));
             }
             match value {
                 Value::Null => changed.0.remove(setting),
@@ -54,7 +90,47 @@ impl Ceilings {
             };
         }
         sample.changed(&changed.lowering(&sample))?;
+        changed.lower(FileStoreSettings::default())?;
+        changed.lower(JobSettings::default())?;
+        changed.lower(MqttSettings::default())?;
+        changed.lower(ThrottleSettings::default())?;
+        changed.lower(TunnelSettings::default())?;
         Ok(changed)
+    }
+
+    /// The ceiling of a setting, such as `throttle.max_connections`.
+    pub fn get(&self, setting: &str) -> Option<u64> {
+        self.0.get(setting).copied()
+    }
+
+    /// A section with its settings brought down to the ceilings. Throttling is left as it is unless a limit is above its
+    /// ceiling, because a ceiling applies there by itself.
+    ///
+    /// # Errors
+    /// A ceiling below the least value of its setting.
+    pub fn lower<S: SettingsSection>(&self, section: S) -> Result<S, InvalidConfiguration> {
+        let changes = self
+            .excess_of(&section)
+            .into_iter()
+            .filter_map(|(setting, most)| Some((setting.split_once('.')?.1.to_owned(), most)));
+        match Map::from_iter(changes) {
+            changes if changes.is_empty() => Ok(section),
+            changes => section.changed(&changes.into()),
+        }
+    }
+
+    /// The settings of a section that are above their ceilings, with those ceilings.
+    pub fn excess_of<S: SettingsSection>(&self, section: &S) -> Vec<(String, Value)> {
+        if !self.0.keys().any(|setting| setting.starts_with(S::NAME)) {
+            return Vec::new();
+        }
+        let above = section_values(section)
+            .into_iter()
+            .filter_map(|(setting, value)| {
+                let most = written(&setting, self.get(&setting).filter(|most| value > *most)?);
+                Some((setting, most))
+            });
+        above.collect()
     }
 
     /// The ceilings in the notation of their settings.
@@ -113,10 +189,22 @@ fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
     limits.chain(retention).collect()
 }
 
+/// The numbers and sizes of a section.
+fn section_values<S: SettingsSection>(section: &S) -> BTreeMap<String, u64> {
+    let members = serde_json::to_value(section).unwrap_or_default();
+    let members = members.as_object().into_iter().flatten();
+    let values = members.filter_map(|(name, value)| {
+        let setting = format!("{}.{name}", S::NAME);
+        let value = parse(&setting, value).ok()?;
+        Some((setting, value))
+    });
+    values.collect()
+}
+
 fn parse(setting: &str, value: &Value) -> Result<u64, InvalidConfiguration> {
     let parsed = match setting {
         AGE => duration::deserialize(value).map(|age| age.as_secs()),
-        SIZE => serde_json::from_value(value.clone()).map(ByteSize::bytes),
+        _ if SIZES.contains(&setting) => serde_json::from_value(value.clone()).map(ByteSize::bytes),
         _ => {
             let problem = || invalid(setting, format!("must be a whole number, not {value}"));
             return value.as_u64().ok_or_else(problem);
@@ -128,7 +216,7 @@ fn parse(setting: &str, value: &Value) -> Result<u64, InvalidConfiguration> {
 fn written(setting: &str, number: u64) -> Value {
     let written = match setting {
         AGE => duration::serialize(&Duration::from_secs(number), serde_json::value::Serializer),
-        SIZE => serde_json::to_value(ByteSize::new(number)),
+        _ if SIZES.contains(&setting) => serde_json::to_value(ByteSize::new(number)),
         _ => Ok(number.into()),
     };
     written.unwrap_or_default()

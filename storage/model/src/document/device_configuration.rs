@@ -2,6 +2,7 @@
 //!
 //! Source: IoT Hub developer guide, "Automatic IoT device and module management".
 
+mod deployment;
 mod layers;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 use serde_json::value::RawValue;
 
+pub use self::deployment::{Deployment, ModulesContent};
 pub use self::layers::{AppliedConfiguration, ConfigurationStatus, Layer, Layering, PathOwner};
 use super::{Document, DocumentKind, InvalidDocument};
 use crate::limits::{Limits, MAX_CONFIGURATION_METRICS};
@@ -30,9 +32,9 @@ pub struct DeviceConfiguration {
     pub instance: u64,
     pub schema_version: Option<String>,
     pub labels: BTreeMap<String, String>,
-    /// Whether the content is `moduleContent`, not `deviceContent`.
-    pub is_for_modules: bool,
-    /// A JSON object as it was given, with keys such as `properties.desired.interval`. It never changes.
+    pub kind: ContentKind,
+    /// A JSON object as it was given, with keys such as `properties.desired.interval`; in a deployment, such an object
+    /// for each module. It never changes.
     pub content: String,
     /// Empty for no target.
     pub target_condition: String,
@@ -42,6 +44,17 @@ pub struct DeviceConfiguration {
     pub metrics: BTreeMap<String, String>,
     pub created_at: Timestamp,
     pub updated_at: Timestamp,
+}
+
+/// The member of a configuration's `content` that it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum ContentKind {
+    /// `deviceContent`.
+    Device,
+    /// `moduleContent`.
+    Module,
+    /// `modulesContent`: a deployment for Edge devices.
+    Modules,
 }
 
 /// The instances of the configurations that were deleted together with their settings, the newest last.
@@ -64,7 +77,10 @@ impl Document for DeviceConfiguration {
 
     fn validate(&self) -> Result<(), InvalidDocument> {
         self.condition()?;
-        self.paths()?;
+        match self.kind {
+            ContentKind::Modules => drop(ModulesContent::parse(&self.content)?),
+            _ => drop(self.paths()?),
+        }
         if self.metrics.len() > MAX_CONFIGURATION_METRICS {
             return Err(invalid(format!(
                 "a configuration must have at most {MAX_CONFIGURATION_METRICS} metrics"
@@ -156,20 +172,20 @@ impl DeviceConfiguration {
     /// As [`DeviceConfiguration::compile_condition`]; the condition is about devices and the content about modules, or
     /// the reverse.
     pub fn condition(&self) -> Result<Option<Program>, InvalidDocument> {
-        let source = if self.is_for_modules {
+        let source = if self.kind == ContentKind::Module {
             Source::Modules
         } else {
             Source::Devices
         };
         match Self::compile_condition(&self.target_condition, source)? {
             Some(program) if program.source != source => Err(invalid(
-                "invalid targetCondition: deviceContent needs a condition on devices, and moduleContent one FROM devices.modules",
+                "invalid targetCondition: deviceContent and modulesContent need a condition on devices, and moduleContent one FROM devices.modules",
             )),
             condition => Ok(condition),
         }
     }
 
-    /// Its content as a patch of the desired properties.
+    /// Its content as a patch of the desired properties; an empty one for a deployment.
     ///
     /// # Errors
     /// The first rule or limit of twins that the content breaks.
@@ -178,8 +194,12 @@ impl DeviceConfiguration {
             invalid(format!("no twin can hold the content: {error}"))
         };
         let mut whole = Object::default();
-        for (path, value) in self.paths()? {
-            layers::set(&mut whole, &path, Some(value));
+        if self.kind == ContentKind::Modules {
+            ModulesContent::parse(&self.content)?.check(limits)?;
+        } else {
+            for (path, value) in self.paths()? {
+                layers::set(&mut whole, &path, Some(value));
+            }
         }
         let patch = Patch::new(whole, limits).map_err(|error| unfit(&error))?;
         let fits = TwinUpdate::check_merge(&TwinRef::NEW, None, Some(&patch), limits.into());
@@ -188,41 +208,52 @@ impl DeviceConfiguration {
 
     /// The paths below the desired properties with their values, outer ones first. A key for the whole section stands
     /// for each of its properties, so that others stay.
-    fn paths(&self) -> Result<Vec<(Vec<String>, Value)>, InvalidDocument> {
-        let malformed = |error| invalid(format!("invalid content: {error}"));
-        let entries: BTreeMap<String, &RawValue> =
-            serde_json::from_str(&self.content).map_err(malformed)?;
-        let mut paths = Vec::new();
-        for (key, value) in entries {
-            let below = key
-                .strip_prefix(DESIRED)
-                .map(|rest| rest.strip_prefix('.').ok_or(rest));
-            match (below, serde_json::from_str(value.get()).map_err(malformed)?) {
-                (Some(Err("")), Value::Object(Object(all))) => {
-                    let own = all.into_iter().filter(|(name, _)| !name.starts_with('$'));
-                    paths.extend(own.map(|(name, value)| (vec![name], value)));
-                }
-                (Some(Ok(path)), value)
-                    if !path.split('.').any(str::is_empty) && !path.starts_with('$') =>
-                {
-                    paths.push((path.split('.').map(str::to_owned).collect(), value));
-                }
-                _ => {
-                    return Err(invalid(format!(
-                        "invalid content key {key:.100?}: expected {DESIRED} with an object, or a path such as {DESIRED}.interval"
-                    )));
-                }
+    fn paths(&self) -> Result<Paths, InvalidDocument> {
+        let (_, paths) = read_paths(&self.content)?;
+        match paths.is_empty() {
+            true => Err(invalid("invalid content: it must set at least one path")),
+            false => Ok(paths),
+        }
+    }
+}
+
+/// Paths below the desired properties with their values, outer ones first.
+type Paths = Vec<(Vec<String>, Value)>;
+
+/// Whether a content has a key for the whole section, and its paths.
+fn read_paths(content: &str) -> Result<(bool, Paths), InvalidDocument> {
+    let malformed = |error| invalid(format!("invalid content: {error}"));
+    let entries: BTreeMap<String, &RawValue> = serde_json::from_str(content).map_err(malformed)?;
+    let (is_whole, mut paths) = (entries.contains_key(DESIRED), Paths::new());
+    for (key, value) in entries {
+        let below = key
+            .strip_prefix(DESIRED)
+            .map(|rest| rest.strip_prefix('.').ok_or(rest));
+        match (below, serde_json::from_str(value.get()).map_err(malformed)?) {
+            (Some(Err("")), Value::Object(Object(all))) => {
+                let own = all.into_iter().filter(|(name, _)| !name.starts_with('$'));
+                paths.extend(own.map(|(name, value)| (vec![name], value)));
+            }
+            (Some(Ok(path)), value)
+                if !path.split('.').any(str::is_empty) && !path.starts_with('$') =>
+            {
+                paths.push((path.split('.').map(str::to_owned).collect(), value));
+            }
+            _ => {
+                return Err(invalid(format!(
+                    "invalid content key {key:.100?}: expected {DESIRED} with an object, or a path such as {DESIRED}.interval"
+                )));
             }
         }
-        // A path has as many names as objects lie around its value, and those are built by recursion.
-        if paths.is_empty() || paths.iter().any(|(path, _)| path.len() > 64) {
-            return Err(invalid(
-                "invalid content: it must set at least one path, of at most 64 names",
-            ));
-        }
-        paths.sort_by(|(a, _), (b, _)| a.cmp(b));
-        Ok(paths)
     }
+    // A path has as many names as objects lie around its value, and those are built by recursion.
+    if paths.iter().any(|(path, _)| path.len() > 64) {
+        return Err(invalid(
+            "invalid content: a path must have at most 64 names",
+        ));
+    }
+    paths.sort_by(|(a, _), (b, _)| a.cmp(b));
+    Ok((is_whole, paths))
 }
 
 impl std::iter::Sum for ConfigurationCounts {

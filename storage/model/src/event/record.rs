@@ -193,6 +193,16 @@ impl Record {
         self.source
     }
 
+    /// The value of the event's first system property, if it is this one. Allocates nothing.
+    pub(crate) fn first_system_property(&self, property: SystemProperty) -> Option<&[u8]> {
+        let mut rest = self.raw.get(self.key_end..)?;
+        if take_varint(&mut rest).ok()? == 0 || read_array(&mut rest).ok()? != [property.code()] {
+            return None;
+        }
+        let length = take_varint(&mut rest).ok()?;
+        rest.get(..usize::try_from(length).ok()?)
+    }
+
     /// The event's content. The body shares the record's buffer.
     pub fn event(&self) -> Result<Event, RecordError> {
         let mut rest = self.raw.get(self.key_end..).ok_or(RecordError::Truncated)?;

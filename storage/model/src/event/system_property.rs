@@ -31,12 +31,14 @@ coded_enum! {
     DiagnosticId = 14, "Diagnostic-Id";
     /// Distributed tracing.
     CorrelationContext = 15, "Correlation-Context";
+    /// Marks a publish of the plain MQTT dialect, as `live` or `retained`. Set by the hub, since level 6.
+    MqttDelivery = 16, "mqtt-delivery";
 }
 
 impl SystemProperty {
     /// Whether a device may set it on an event it sends. An edge refuses or drops the others.
     pub const fn is_device_settable(self) -> bool {
-        !matches!(self, Self::DataSchema)
+        !matches!(self, Self::DataSchema | Self::MqttDelivery)
     }
 }
 
@@ -52,7 +54,7 @@ mod tests {
             assert_eq!(SystemProperty::from_code(property.code()), Some(property));
         }
         assert_eq!(SystemProperty::from_code(0), None);
-        assert_eq!(SystemProperty::from_code(16), None);
+        assert_eq!(SystemProperty::from_code(17), None);
     }
 
     #[test]
@@ -62,11 +64,14 @@ mod tests {
     }
 
     #[test]
-    fn only_the_model_id_is_the_hubs_to_set() {
+    fn only_the_hub_sets_the_model_id_and_marks_publishes() {
         let hub_set: Vec<_> = SystemProperty::ALL
             .iter()
             .filter(|one| !one.is_device_settable())
             .collect();
-        assert_eq!(hub_set, [&SystemProperty::DataSchema]);
+        assert_eq!(
+            hub_set,
+            [&SystemProperty::DataSchema, &SystemProperty::MqttDelivery]
+        );
     }
 }

@@ -42,6 +42,8 @@ pub enum RouteSource {
     DeviceConnectionStateEvents,
     /// Since [`Level::DOCUMENTS`](crate::Level::DOCUMENTS).
     DeviceJobLifecycleEvents,
+    /// Since [`Level::DOCUMENTS`](crate::Level::DOCUMENTS).
+    DigitalTwinChangeEvents,
 }
 
 /// Adds an application property to the messages for some endpoints.
@@ -85,12 +87,13 @@ pub(super) fn names(list: &[String], endpoint: &str) -> bool {
 }
 
 impl RouteSource {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::DeviceMessages,
         Self::TwinChangeEvents,
         Self::DeviceLifecycleEvents,
         Self::DeviceConnectionStateEvents,
         Self::DeviceJobLifecycleEvents,
+        Self::DigitalTwinChangeEvents,
     ];
 
     pub fn events(self) -> MessageSource {
@@ -100,6 +103,7 @@ impl RouteSource {
             Self::DeviceLifecycleEvents => MessageSource::DeviceLifecycle,
             Self::DeviceConnectionStateEvents => MessageSource::DeviceConnectionState,
             Self::DeviceJobLifecycleEvents => MessageSource::DeviceJobLifecycle,
+            Self::DigitalTwinChangeEvents => MessageSource::DigitalTwinChange,
         }
     }
 }

@@ -27,6 +27,24 @@ impl Object {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// The merge patch that makes `wanted` of this object.
+    pub(crate) fn difference(&self, wanted: Object) -> Object {
+        let gone = self.0.keys().filter(|name| !wanted.0.contains_key(*name));
+        let mut patch = Object(gone.map(|name| (name.clone(), Value::Null)).collect());
+        for (name, value) in wanted.0 {
+            match (self.0.get(&name), value) {
+                (Some(same), value) if *same == value => {}
+                (Some(Value::Object(before)), Value::Object(after)) => {
+                    patch
+                        .0
+                        .insert(name, Value::Object(before.difference(after)));
+                }
+                (_, value) => drop(patch.0.insert(name, value)),
+            }
+        }
+        patch
+    }
 }
 
 impl<K: Into<String>, const N: usize> From<[(K, Value); N]> for Object {

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use bincode::{Decode, Encode};
 
-use super::DeviceConfiguration;
+use super::deployment::{Deployment, ModulesContent};
+use super::{ContentKind, DeviceConfiguration};
 use crate::query::Program;
 use crate::twin::{Object, ObjectRef, Value};
 
@@ -23,6 +24,8 @@ pub struct Layer {
 #[derive(Debug, Clone, Default)]
 pub struct Layering {
     pub layers: Vec<Layer>,
+    /// Those with `modulesContent`.
+    pub deployments: Vec<Deployment>,
     /// The instances of those that were deleted together with their settings.
     removals: Vec<u64>,
 }
@@ -35,6 +38,8 @@ pub struct AppliedConfiguration {
     pub status: ConfigurationStatus,
     /// The paths that it has set, with dots.
     pub paths: Vec<String>,
+    /// Whether it sets the twins of the device's modules, and none of its own paths.
+    pub is_deployment: bool,
 }
 
 /// The order of variants is the encoding: append only.
@@ -64,6 +69,18 @@ impl Layering {
     /// Leaves out a configuration that this release cannot read.
     pub fn new(mut all: Vec<(String, DeviceConfiguration)>, removals: Vec<u64>) -> Self {
         all.sort_by_key(|(_, one)| Reverse((one.priority, one.created_at, one.instance)));
+        let is_deployment =
+            |(_, one): &(String, DeviceConfiguration)| one.kind == ContentKind::Modules;
+        let (deployments, all): (Vec<_>, Vec<_>) = all.into_iter().partition(is_deployment);
+        let deployments = deployments.into_iter().filter_map(|(id, one)| {
+            Some(Deployment {
+                id,
+                instance: one.instance,
+                priority: one.priority,
+                condition: one.condition().ok()?,
+                content: ModulesContent::parse(&one.content).ok()?,
+            })
+        });
         let layers = all.into_iter().filter_map(|(id, one)| {
             Some(Layer {
                 id,
@@ -75,6 +92,7 @@ impl Layering {
         });
         Self {
             layers: layers.collect(),
+            deployments: deployments.collect(),
             removals,
         }
     }
@@ -136,10 +154,11 @@ impl Layering {
                     ConfigurationStatus::Applied
                 },
                 paths,
+                is_deployment: false,
             }
         });
         (
-            difference(&current, without_nulls(wanted)),
+            current.difference(without_nulls(wanted)),
             statuses.collect(),
         )
     }
@@ -250,32 +269,11 @@ pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
 }
 
 /// In a content, null says that a property is absent.
-fn without_nulls(Object(entries): Object) -> Object {
+pub(super) fn without_nulls(Object(entries): Object) -> Object {
     let kept = entries.into_iter().filter_map(|(name, value)| match value {
         Value::Null => None,
         Value::Object(inner) => Some((name, Value::Object(without_nulls(inner)))),
         value => Some((name, value)),
     });
     Object(kept.collect())
-}
-
-/// The merge patch that makes `wanted` of `current`.
-fn difference(current: &Object, wanted: Object) -> Object {
-    let gone = current
-        .0
-        .keys()
-        .filter(|name| !wanted.0.contains_key(*name));
-    let mut patch = Object(gone.map(|name| (name.clone(), Value::Null)).collect());
-    for (name, value) in wanted.0 {
-        match (current.0.get(&name), value) {
-            (Some(same), value) if *same == value => {}
-            (Some(Value::Object(before)), Value::Object(after)) => {
-                patch
-                    .0
-                    .insert(name, Value::Object(difference(before, after)));
-            }
-            (_, value) => drop(patch.0.insert(name, value)),
-        }
-    }
-    patch
 }

@@ -8,7 +8,7 @@ fn configuration(instance: u64, priority: i32, content: serde_json::Value) -> De
         instance,
         schema_version: None,
         labels: BTreeMap::new(),
-        is_for_modules: false,
+        kind: ContentKind::Device,
         content: content.to_string(),
         target_condition: "*".into(),
         priority,

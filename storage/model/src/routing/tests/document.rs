@@ -109,8 +109,8 @@ fn a_fault_is_refused_with_its_cause() {
             "exactly one name, not 0",
         ),
         (
-            with_hook("routes", json!({"source": "DigitalTwinChangeEvents"})),
-            "has no source DigitalTwin",
+            with_hook("routes", json!({"source": "MqttBrokerMessages"})),
+            "has no source MqttBroker",
         ),
         (enrichment("$twin.etag", "alarms"), "begins with $twin.tags"),
         (

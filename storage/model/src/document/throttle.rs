@@ -1,0 +1,57 @@
+//! The rate limits and quotas of a hub.
+
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
+use crate::configuration::InvalidConfiguration;
+
+/// What happens above a limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+#[serde(rename_all = "lowercase")]
+pub enum ThrottleMode {
+    /// Operations wait or are refused.
+    #[default]
+    Enforce,
+    /// Operations are counted and served. The cluster operator's ceilings are still enforced.
+    Count,
+}
+
+/// The section `throttle` of the hub's settings. Zero is no limit. Limits are of all nodes together.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+#[serde(default, deny_unknown_fields)]
+pub struct ThrottleSettings {
+    pub mode: ThrottleMode,
+    pub telemetry_per_second: u32,
+    pub connects_per_second: u32,
+    pub twins_per_second: u32,
+    pub methods_per_second: u32,
+    pub registry_per_second: u32,
+    pub queries_per_second: u32,
+    pub messages_per_second: u32,
+    pub jobs_per_second: u32,
+    /// Of each device or module.
+    pub device_telemetry_per_second: u32,
+    /// Reads and reports of each device or module.
+    pub device_twins_per_second: u32,
+    pub max_connections: u32,
+    /// Telemetry messages from 00:00 UTC on.
+    pub daily_messages: u64,
+}
+
+impl Document for ThrottleSettings {
+    const KIND: DocumentKind = DocumentKind::ThrottleSettings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        Ok(())
+    }
+}
+
+impl SettingsSection for ThrottleSettings {
+    const NAME: &'static str = "throttle";
+
+    fn check(&self) -> Result<(), InvalidConfiguration> {
+        Ok(())
+    }
+}

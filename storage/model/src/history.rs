@@ -1,0 +1,123 @@
+//! The last connections of a device or module.
+
+use bincode::{Decode, Encode};
+use serde::{Serialize, Serializer};
+use serde_json::{Value, json};
+
+use crate::event::{AuthKind, AuthMethod};
+use crate::grant::Grant;
+use crate::id::{ConnectionEpoch, DeviceId, ModuleId, NodeId};
+use crate::identity::DetachReason;
+use crate::time::Timestamp;
+
+/// The number of connections that are kept for each identity.
+pub const KEPT_CONNECTIONS: usize = 20;
+
+/// One connection.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Connection {
+    pub epoch: ConnectionEpoch,
+    pub from: Timestamp,
+    /// The node that held the socket.
+    pub node: NodeId,
+    /// The client's address; empty if it is not known.
+    pub peer: String,
+    /// See [`protocol_name`].
+    pub protocol: u8,
+    pub credential: CredentialKind,
+    /// The client id of a plain MQTT device that may have many connections.
+    pub client: Option<ModuleId>,
+    /// None while it lasts.
+    pub end: Option<(Timestamp, ConnectionEnd)>,
+}
+
+/// What a connection was opened with. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum CredentialKind {
+    Key,
+    Thumbprint,
+    Authority,
+    Policy(String),
+    Password,
+    Gateway(DeviceId),
+}
+
+/// Why a connection ended.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum ConnectionEnd {
+    Detached(DetachReason),
+    /// A newer connection from this address, at this node, took over.
+    Replaced(String, NodeId),
+}
+
+/// The name of the number under which sessions keep their protocol.
+pub const fn protocol_name(code: u8) -> &'static str {
+    match code {
+        1 => "mqtt",
+        2 => "mqtt-ws",
+        3 => "https",
+        4 => "amqp",
+        5 => "amqp-ws",
+        crate::plain::PROTOCOL => "plain-mqtt",
+        crate::plain::WEBSOCKET_PROTOCOL => "plain-mqtt-ws",
+        _ => "unknown",
+    }
+}
+
+impl CredentialKind {
+    pub fn of(auth: AuthMethod, grant: &Grant) -> Self {
+        match (grant, auth.kind) {
+            (Grant::Own, AuthKind::Sas) => Self::Key,
+            (Grant::Own, AuthKind::X509) => Self::Thumbprint,
+            (Grant::Authority(_), _) => Self::Authority,
+            (Grant::Policy { name, .. }, _) => Self::Policy(name.clone()),
+            (Grant::Password, _) => Self::Password,
+            (Grant::Gateway(grant), _) => Self::Gateway(grant.gateway.clone()),
+        }
+    }
+
+    /// The kind, and the policy's or gateway's name.
+    pub fn describe(&self) -> (&'static str, Option<&str>) {
+        match self {
+            Self::Key => ("key", None),
+            Self::Thumbprint => ("thumbprint", None),
+            Self::Authority => ("certificateAuthority", None),
+            Self::Policy(name) => ("policy", Some(name)),
+            Self::Password => ("password", None),
+            Self::Gateway(gateway) => ("gateway", Some(gateway.as_str())),
+        }
+    }
+}
+
+impl ConnectionEnd {
+    /// `replaced`, or the name of the [`DetachReason`].
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Detached(reason) => reason.name(),
+            Self::Replaced(..) => "replaced",
+        }
+    }
+}
+
+impl Serialize for Connection {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (kind, name) = self.credential.describe();
+        let replaced_by = match &self.end {
+            Some((_, ConnectionEnd::Replaced(peer, node))) => json!({"peer": peer, "node": node.0}),
+            _ => Value::Null,
+        };
+        json!({
+            "from": self.from.to_iso(),
+            "to": self.end.as_ref().map(|(at, _)| at.to_iso()),
+            "node": self.node.0,
+            "peer": self.peer,
+            "protocol": protocol_name(self.protocol),
+            "credential": {"type": kind, "name": name},
+            "clientId": self.client.as_ref().map(ModuleId::as_str),
+            "reason": self.end.as_ref().map(|(_, end)| end.name()),
+            "replacedBy": replaced_by,
+        })
+        .serialize(serializer)
+    }
+}

@@ -1,0 +1,129 @@
+//! Key-value entries in a partition, for what grows with the number of devices and needs no rules of its own in the log.
+//!
+//! Entries are replicated, linearizable and part of backups. A [`Transaction`] compares and swaps them in one log entry.
+
+use bincode::{Decode, Encode};
+
+use crate::etag::ETag;
+use crate::id::DeviceId;
+
+/// The owner of an entry. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[non_exhaustive]
+pub enum Keyspace {
+    /// The state machine's own settings and progress.
+    Partition,
+    /// The last connections of each identity.
+    History,
+    /// The devices below each Edge scope.
+    Child,
+    /// Profiles and passwords of plain MQTT devices.
+    Login,
+    /// The number of devices with each profile.
+    ProfileUse,
+    /// Retained messages by topic.
+    Retained,
+    /// The retained topics of each device.
+    RetainedTopic,
+    /// The number and size of each device's retained messages.
+    RetainedUsage,
+    /// The records of each session that were refused for those limits.
+    RetainedRefusal,
+    /// Individual enrollments.
+    Enrollment,
+    /// The states of registrations.
+    Registration,
+    /// Registrations by their enrollment group.
+    GroupRegistration,
+    /// Registrations that are being assigned.
+    PendingRegistration,
+    /// MQTT sessions that outlive their connection. Those of [`Key::of_device`] are deleted with their device.
+    KeptSession,
+    /// The offsets of shared subscriptions.
+    SharedSubscription,
+    /// Operators' changes.
+    Audit,
+}
+
+/// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct Key {
+    pub keyspace: Keyspace,
+    pub bytes: Vec<u8>,
+}
+
+/// A stored value.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Entry {
+    pub key: Key,
+    /// Changes with every write, and is never given out again in the partition.
+    pub etag: ETag,
+    pub value: Vec<u8>,
+}
+
+/// Writes that happen together, and only if all conditions hold.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Transaction {
+    /// The version that each key must have; `None` for no entry.
+    pub conditions: Vec<(Key, Option<ETag>)>,
+    /// The new values in order; `None` deletes.
+    pub writes: Vec<(Key, Option<Vec<u8>>)>,
+}
+
+impl Keyspace {
+    /// Whether transactions may write it. The state machine keeps the others.
+    pub fn is_writable(self) -> bool {
+        self >= Self::Enrollment
+    }
+}
+
+impl Key {
+    pub fn new(keyspace: Keyspace, bytes: impl Into<Vec<u8>>) -> Self {
+        let bytes = bytes.into();
+        Self { keyspace, bytes }
+    }
+
+    /// The device's id, a zero byte and `suffix`. With an empty suffix it is the prefix of all keys of the device.
+    pub fn of_device(keyspace: Keyspace, device: &DeviceId, suffix: &[u8]) -> Self {
+        Self::new(
+            keyspace,
+            [device.as_str().as_bytes(), &[0], suffix].concat(),
+        )
+    }
+
+    /// The key of a child below a scope. Without a child it is the prefix of all of them.
+    pub fn of_child(scope: &str, child: Option<&DeviceId>) -> Self {
+        let child = child.map_or("", DeviceId::as_str);
+        Self::new(Keyspace::Child, [scope, "\0", child].concat())
+    }
+}
+
+impl Transaction {
+    /// Requires that the key has this version, or no entry.
+    #[must_use]
+    pub fn expect(mut self, key: Key, etag: Option<ETag>) -> Self {
+        self.conditions.push((key, etag));
+        self
+    }
+
+    #[must_use]
+    pub fn put(mut self, key: Key, value: impl Into<Vec<u8>>) -> Self {
+        self.writes.push((key, Some(value.into())));
+        self
+    }
+
+    #[must_use]
+    pub fn delete(mut self, key: Key) -> Self {
+        self.writes.push((key, None));
+        self
+    }
+
+    /// The bytes of its keys and values.
+    pub fn size(&self) -> usize {
+        let conditions = self.conditions.iter().map(|(key, _)| key.bytes.len());
+        let writes = self.writes.iter();
+        let writes =
+            writes.map(|(key, value)| key.bytes.len() + value.as_ref().map_or(0, Vec::len));
+        conditions.chain(writes).sum()
+    }
+}

@@ -1,0 +1,185 @@
+//! A publish of the plain dialect as an event.
+//!
+//! Readers and routes see topic, QoS and the other fields as application properties. Any device may send properties of
+//! those names, so subscribers trust them only in an event with [`SystemProperty::MqttDelivery`], which only the hub sets.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+
+use crate::event::{Event, Record, SystemProperty};
+use crate::time::Timestamp;
+
+/// The application property with the topic.
+pub const TOPIC_PROPERTY: &str = "mqtt-topic";
+const QOS: &str = "mqtt-qos";
+const RETAIN: &str = "mqtt-retain";
+const RESPONSE_TOPIC: &str = "mqtt-response-topic";
+const CORRELATION_DATA: &str = "mqtt-correlation-data";
+const WILL_DELAYED: &str = "mqtt-will-delayed";
+const RESERVED: [&str; 6] = [
+    TOPIC_PROPERTY,
+    QOS,
+    RETAIN,
+    RESPONSE_TOPIC,
+    CORRELATION_DATA,
+    WILL_DELAYED,
+];
+
+const RETAINED: &str = "retained";
+const LIVE: &str = "live";
+const UTF_8: &str = "utf-8";
+
+/// An application message of MQTT 3.1.1 or 5.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Publish {
+    pub topic: String,
+    pub qos: u8,
+    pub retain: bool,
+    pub payload: Bytes,
+    /// The Payload Format Indicator.
+    pub is_utf8: bool,
+    pub content_type: Option<String>,
+    pub expires_at: Option<Timestamp>,
+    pub response_topic: Option<String>,
+    pub correlation_data: Option<Bytes>,
+    /// In order. Those with the name of one of the hub's own properties are not stored.
+    pub user_properties: Vec<(String, String)>,
+}
+
+impl Publish {
+    pub fn into_event(self) -> Event {
+        let delivery = if self.retain { RETAINED } else { LIVE };
+        let system = [
+            (SystemProperty::MqttDelivery, Some(delivery.to_owned())),
+            (SystemProperty::ContentType, self.content_type),
+            (
+                SystemProperty::ContentEncoding,
+                self.is_utf8.then(|| UTF_8.to_owned()),
+            ),
+            (
+                SystemProperty::AbsoluteExpiryTime,
+                self.expires_at.map(Timestamp::to_iso),
+            ),
+        ];
+        let own = [
+            (TOPIC_PROPERTY, Some(self.topic)),
+            (QOS, Some(self.qos.to_string())),
+            (RETAIN, Some(self.retain.to_string())),
+            (RESPONSE_TOPIC, self.response_topic),
+            (
+                CORRELATION_DATA,
+                self.correlation_data.map(|data| STANDARD.encode(data)),
+            ),
+        ];
+        let own = own
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        let others = self.user_properties.into_iter();
+        let others = others.filter(|(name, _)| !RESERVED.contains(&name.as_str()));
+        Event {
+            system: system
+                .into_iter()
+                .filter_map(|(name, value)| Some((name, value?)))
+                .collect(),
+            properties: own
+                .chain(others)
+                .map(|(name, value)| (name, Some(value)))
+                .collect(),
+            body: self.payload,
+        }
+    }
+
+    /// The event of a will. One that `is_delayed` is not published when a new connection resumes its session
+    /// (MQTT 5, 3.1.3.2.2); the edge waits out the delay before it detaches.
+    pub fn into_will(self, is_delayed: bool) -> Event {
+        let mut event = self.into_event();
+        event
+            .properties
+            .extend(is_delayed.then(|| (WILL_DELAYED.to_owned(), None)));
+        event
+    }
+
+    /// The publish in a record; none for any other event, or a damaged one.
+    pub fn of(record: &Record) -> Option<Self> {
+        record.first_system_property(SystemProperty::MqttDelivery)?;
+        Self::of_event(record.event().ok()?)
+    }
+
+    /// As [`Publish::of`], for a decoded event.
+    pub fn of_event(event: Event) -> Option<Self> {
+        let system = |property| event.system_property(property);
+        let mut publish = Self {
+            retain: system(SystemProperty::MqttDelivery)? == RETAINED,
+            is_utf8: system(SystemProperty::ContentEncoding).is_some(),
+            content_type: system(SystemProperty::ContentType).map(str::to_owned),
+            expires_at: system(SystemProperty::AbsoluteExpiryTime).and_then(|at| at.parse().ok()),
+            ..Self::default()
+        };
+        publish.payload = event.body;
+        for (name, value) in event.properties {
+            let value = value.unwrap_or_default();
+            match name.as_str() {
+                TOPIC_PROPERTY => publish.topic = value,
+                QOS => publish.qos = value.parse().ok()?,
+                RESPONSE_TOPIC => publish.response_topic = Some(value),
+                CORRELATION_DATA => {
+                    publish.correlation_data = Some(STANDARD.decode(value).ok()?.into())
+                }
+                RETAIN | WILL_DELAYED => {}
+                _ => publish.user_properties.push((name, value)),
+            }
+        }
+        Some(publish)
+    }
+
+    /// Whether a record is a publish with the retain flag, without decoding it.
+    pub fn is_retained(record: &Record) -> bool {
+        record.first_system_property(SystemProperty::MqttDelivery) == Some(RETAINED.as_bytes())
+    }
+}
+
+/// Whether the event of [`Publish::into_will`] has a delay.
+pub fn will_is_delayed(will: &Event) -> bool {
+    will.properties.iter().any(|(name, _)| name == WILL_DELAYED)
+}
+
+/// The event to store for that of [`Publish::into_will`].
+pub fn will_to_publish(will: &Event) -> Event {
+    let mut event = will.clone();
+    event.properties.retain(|(name, _)| name != WILL_DELAYED);
+    event
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_publish_reads_back_and_its_user_properties_cannot_name_another_topic() {
+        let mut publish = Publish {
+            topic: "tele/lamp-1/STATE".into(),
+            qos: 1,
+            retain: true,
+            payload: b"{}".as_slice().into(),
+            is_utf8: true,
+            content_type: Some("application/json".into()),
+            expires_at: Some(Timestamp(1_800_000_000_123)),
+            response_topic: Some("answers".into()),
+            correlation_data: Some([0, 255].as_slice().into()),
+            user_properties: vec![("b".into(), "1".into()), ("a".into(), String::new())],
+        };
+        let honest = publish.clone();
+        publish
+            .user_properties
+            .push((TOPIC_PROPERTY.into(), "cmnd/other".into()));
+        assert_eq!(Publish::of_event(publish.into_event()), Some(honest));
+    }
+
+    #[test]
+    fn an_event_of_another_dialect_is_no_publish_whatever_its_properties() {
+        let mut event = Publish::default().into_event();
+        event.system.clear();
+        assert_eq!(Publish::of_event(event), None);
+    }
+}
