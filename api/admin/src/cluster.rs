@@ -37,6 +37,26 @@ pub struct ClusterLevel {
     pub level: u8,
 }
 
+/// The setting for self-healing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Healing {
+    /// Whether the replicas of a node that stays down are recreated on other nodes.
+    pub enabled: bool,
+    /// How long the node must be down for that, and how long it must be back before it gets replicas again.
+    pub after_seconds: u64,
+}
+
+/// A change of the setting for self-healing. An absent field keeps its value.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HealingChange {
+    pub enabled: Option<bool>,
+    /// 5 seconds to 30 days.
+    #[schema(minimum = 5, maximum = 2592000)]
+    pub after_seconds: Option<u64>,
+}
+
 /// A new cluster key.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

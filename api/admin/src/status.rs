@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::cluster::Healing;
 use crate::hub::HubStatus;
 
 /// The cluster as one node sees it.
@@ -45,6 +46,9 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schema(required)]
     pub newest_level: u8,
+    /// The setting for self-healing. Releases 0.1 and 0.2 have none.
+    #[schema(value_type = Healing, required)]
+    pub healing: Option<Healing>,
     /// Empty when every node is up and every partition of every hub has all its replicas. Release 0.1 lists none.
     #[schema(value_type = Vec<String>, required)]
     pub problems: Option<Vec<String>>,
@@ -93,6 +97,12 @@ pub struct NodeStatus {
     pub release: Option<String>,
     /// The free space on the disk of its data; null when it has not reported it.
     pub free_bytes: Option<u64>,
+    /// Its rack or site; null when it names none.
+    pub zone: Option<String>,
+    /// Whether it was down for the delay of self-healing, and has not been back for as long.
+    #[serde(default)]
+    #[schema(required)]
+    pub evacuated: bool,
 }
 
 /// One partition.

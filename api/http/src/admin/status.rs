@@ -1,6 +1,8 @@
 //! Turns the cluster layer's status into the documents of the admin routes.
 
-use roost_admin::{ClusterStatus, HubStatus, MovePhase, NodeStatus, PartitionStatus, TimeSource};
+use roost_admin::{
+    ClusterStatus, Healing, HubStatus, MovePhase, NodeStatus, PartitionStatus, TimeSource,
+};
 
 /// The document with which [`Admin::status`](super::Admin::status) answers.
 pub fn status_document(status: roost_cluster::ClusterStatus) -> ClusterStatus {
@@ -21,8 +23,16 @@ pub fn status_document(status: roost_cluster::ClusterStatus) -> ClusterStatus {
         },
         level: status.level,
         newest_level: status.newest_level,
+        healing: Some(healing_document(status.healing)),
         problems: Some(status.problems),
         notes: status.notes,
+    }
+}
+
+pub(crate) fn healing_document(healing: roost_cluster::Healing) -> Healing {
+    Healing {
+        enabled: healing.enabled,
+        after_seconds: healing.after_seconds,
     }
 }
 
@@ -47,6 +57,8 @@ fn node(node: roost_cluster::NodeStatus) -> NodeStatus {
         needed: node.needed,
         release: node.release,
         free_bytes: node.free_bytes,
+        zone: node.zone,
+        evacuated: node.evacuated,
     }
 }
 

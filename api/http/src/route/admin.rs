@@ -2,6 +2,7 @@
 
 mod address;
 mod cluster;
+mod healing;
 mod hub_move;
 mod hub_recovery;
 mod hub_share;
@@ -22,6 +23,10 @@ routes! {
         {own, audit("finish upgrade")},
     POST   "/admin/cluster/key"                        Operator       => cluster::replace_key
         {own, audit("replace cluster key")},
+    GET    "/admin/cluster/healing"                    Operator       => healing::get
+        {own},
+    PUT    "/admin/cluster/healing"                    Operator       => healing::put
+        {own, audit("change self-healing")},
     GET    "/admin/hubs"                               Operator       => hubs::list
         {own},
     POST   "/admin/hubs"                               Operator       => hubs::create

@@ -1,5 +1,6 @@
-//! `roost cluster status`, `verify`, `join`, `remove`, `upgrade` and `key`
+//! `roost cluster status`, `verify`, `join`, `remove`, `healing`, `upgrade` and `key`
 
+mod healing;
 mod key;
 mod status;
 mod verify;
@@ -20,6 +21,7 @@ Examples:
   roost cluster verify                                 do all replicas hold the same?
   roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started
   roost cluster remove --id 2                          node 2 is dead or is to be taken away
+  roost cluster healing on --after 10m                 recreate the replicas of a dead node
   roost cluster upgrade                                when all nodes run the new release for good
   roost cluster key --out cluster.key                  before a second hub is created
 
@@ -42,6 +44,7 @@ enum ClusterCommand {
     Verify(verify::VerifyArgs),
     Join(JoinArgs),
     Remove(RemoveArgs),
+    Healing(healing::HealingArgs),
     Upgrade(UpgradeArgs),
     Key(key::KeyArgs),
 }
@@ -89,6 +92,7 @@ impl ClusterArgs {
             ClusterCommand::Verify(args) => args.execute().await,
             ClusterCommand::Join(args) => args.execute().await,
             ClusterCommand::Remove(args) => args.execute().await,
+            ClusterCommand::Healing(args) => args.execute().await,
             ClusterCommand::Upgrade(args) => args.execute().await,
             ClusterCommand::Key(args) => args.execute().await,
         }

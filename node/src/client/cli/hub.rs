@@ -107,7 +107,11 @@ impl ShowArgs {
         for (name, value) in settings::each(&hub) {
             let default = defaults.get(&name).filter(|_| name != "name");
             let default = default.filter(|default| **default != value);
-            table.row([name, text(&value), default.map(text).unwrap_or_default()]);
+            table.row([
+                name,
+                notation(&value),
+                default.map(notation).unwrap_or_default(),
+            ]);
         }
         tell!("{table}");
         Ok(())
@@ -119,10 +123,10 @@ async fn read_settings(client: &ServiceClient) -> anyhow::Result<Value> {
 }
 
 /// A value as `set` takes it.
-fn text(value: &Value) -> String {
+fn notation(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(","),
+        Value::Array(items) => items.iter().map(notation).collect::<Vec<_>>().join(","),
         value => value.to_string(),
     }
 }

@@ -6,13 +6,15 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_actors::FileStorage;
+use roost_admin::{ClusterLevel, ReplicaChecksums};
 use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
 };
-use roost_http::{Admin, AdminError, RestoreOptions, RestoredHub};
+use roost_http::{Admin, AdminError, RestoreOptions, RestoredHub, status_document};
 use roost_model::{NodeId, PartitionId};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task;
@@ -57,9 +59,12 @@ impl NodeAdmin {
         let compared = self
             .run(async move { hub.compare_replicas(partition).await })
             .await?;
-        let unavailable = |error: String| AdminError::Unavailable(error);
-        let comparison = compared.map_err(|error| unavailable(error.to_string()))?;
-        serde_json::to_value(comparison).map_err(|error| unavailable(error.to_string()))
+        let compared = compared.map_err(|error| AdminError::Unavailable(error.to_string()))?;
+        to_json(ReplicaChecksums {
+            partition: compared.partition,
+            applied_index: compared.applied_index,
+            replicas: compared.replicas,
+        })
     }
 
     async fn document(&self) -> Result<Value, AdminError> {
@@ -72,7 +77,7 @@ impl NodeAdmin {
                 false => status.notes.push(expiry.to_string()),
             }
         }
-        serde_json::to_value(status).map_err(|error| AdminError::Unavailable(error.to_string()))
+        to_json(status_document(status))
     }
 }
 
@@ -171,10 +176,14 @@ impl Admin for NodeAdmin {
                     AdminError::Conflict(error.to_string())
                 }
             })?;
-            Ok(json!({ "level": level.0 }))
+            to_json(ClusterLevel { level: level.0 })
         }
         .boxed()
     }
+}
+
+fn to_json(document: impl Serialize) -> Result<Value, AdminError> {
+    serde_json::to_value(document).map_err(|error| AdminError::Unavailable(error.to_string()))
 }
 
 fn stopping(_: task::JoinError) -> AdminError {

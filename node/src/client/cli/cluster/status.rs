@@ -184,6 +184,33 @@ mod tests {
     }
 
     #[test]
+    fn zones_evacuated_nodes_and_self_healing_are_shown() {
+        let node = |id, zone: Option<&str>, evacuated: bool| {
+            json!({"id": id, "address": "a:7600", "incarnation": 1, "reachable": !evacuated, "leads": 0,
+                "replicas": 0, "zone": zone, "evacuated": evacuated})
+        };
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "partitions": [], "problems": [],
+            "nodes": [node(1, Some("east"), false), node(2, None, true)],
+            "healing": {"enabled": true, "afterSeconds": 600},
+        });
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let text = Report {
+            status: &status,
+            partitions: false,
+        }
+        .to_string();
+        for part in [
+            "address  zone  state",
+            "a:7600   east  up  ",
+            "a:7600   -     down, evacuated",
+            "self-healing: on, after 10m\n",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
+
+    #[test]
     fn the_error_names_the_problems() {
         #[derive(Parser)]
         struct Line {

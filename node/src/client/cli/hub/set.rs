@@ -3,12 +3,12 @@
 use anyhow::{Context as _, bail};
 use clap::Args;
 use reqwest::Method;
-use roost_model::duration;
+use roost_model::{HubName, duration};
 use serde_json::{Map, Value};
 
-use super::{read_settings, text};
+use super::{notation, read_settings};
 use crate::client::service::{ServiceClient, TargetArgs};
-use crate::output::{Table, say, tell};
+use crate::output::{Paint, Table, one_line, say, tell};
 use crate::settings::{self, Settings};
 
 /// Change settings of the hub, all given ones or none
@@ -24,7 +24,8 @@ pub(super) struct SetArgs {
 
 impl SetArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let target = self.target.resolve()?;
+        let client = ServiceClient::new(&target)?;
         let before = settings::each(&read_settings(&client).await?);
         let changes = changes(&before, self.assignments)?;
         let answer = client
@@ -33,11 +34,11 @@ impl SetArgs {
         let now = settings::each(&answer.json().await?);
         let mut table = Table::new(["setting", "before", "now"]);
         let mut changed = false;
-        for (name, value) in now {
-            let was = before.get(&name).map(text).unwrap_or_default();
-            if was != text(&value) {
+        for (name, value) in &now {
+            let was = before.get(name).map(notation).unwrap_or_default();
+            if was != notation(value) {
                 changed = true;
-                table.row([name, was, text(&value)]);
+                table.row([name.clone(), was, notation(value)]);
             }
         }
         if changed {
@@ -45,8 +46,33 @@ impl SetArgs {
         } else {
             say!("it is so already");
         }
+        if let Some(name) = replacement_host(&now, client.host()) {
+            warn_of_lockout(client.host(), &one_line(name), target.is_development);
+        }
         Ok(())
     }
+}
+
+/// The hub's name, if `host` is neither that nor one of its aliases.
+fn replacement_host<'a>(settings: &'a Settings, host: &HubName) -> Option<&'a str> {
+    let name = settings.get("name")?.as_str()?;
+    let aliases = settings.get("aliases")?.as_array()?;
+    let mut hosts = aliases.iter().filter_map(Value::as_str).chain([name]);
+    (!hosts.any(|known| host.matches(known))).then_some(name)
+}
+
+fn warn_of_lockout(host: &HubName, name: &str, is_development: bool) {
+    let way_back = match is_development {
+        true => format!("Give --hub {name} from now on"),
+        false => format!(
+            "The keys stay valid: write HostName={name} instead, and give --via {host} if that name does not lead to a node"
+        ),
+    };
+    eprintln!(
+        "{}: {host} is no longer an alias of the hub, so every connection string with HostName={host} is refused, \
+         including the one that this command used.\n{way_back}. To undo this, add {host} to the aliases again.",
+        Paint::stderr().bad("warning")
+    );
 }
 
 pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
@@ -78,6 +104,11 @@ fn changes(
                 Ok(number) => number.into(),
                 Err(_) => bail!("{name} must be a number, not {text:?}"),
             },
+            Value::Bool(_) => match text.to_ascii_lowercase().as_str() {
+                "true" => true.into(),
+                "false" => false.into(),
+                _ => bail!("{name} must be true or false, not {text:?}"),
+            },
             // Hubs of release 0.1 take `30M` for 30 months.
             Value::String(now) if duration::parse(now).is_ok() => {
                 duration::parse(&text).with_context(|| name.clone())?;
@@ -98,7 +129,6 @@ fn changes(
 
 #[cfg(test)]
 mod tests {
-    use roost_model::HubName;
     use serde_json::json;
 
     use super::*;
@@ -127,6 +157,15 @@ mod tests {
             "name": "12",
         });
         assert_eq!(asked(&words).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_caller_whose_host_name_is_gone_gets_the_name_of_the_hub() {
+        let now = settings::each(&json!({"name": "hub.local", "aliases": ["10.0.0.1"]}));
+        let replacement = |host| replacement_host(&now, &HubName::parse(host).unwrap());
+        assert_eq!(replacement("HUB.local"), None);
+        assert_eq!(replacement("10.0.0.1"), None);
+        assert_eq!(replacement("10.0.0.2"), Some("hub.local"));
     }
 
     #[test]

@@ -6,11 +6,15 @@ use indicatif::HumanBytes;
 use roost_admin::{ClusterStatus, NodeStatus};
 
 use super::findings::problems;
+use crate::client::cli::cluster::healing::healing_line;
 use crate::client::service::hub_table;
 use crate::output::{Paint, Table, one_line};
 
 /// Seconds by which a clock may be off without being marked.
 const CLOCK_TOLERATED: f64 = 1.0;
+
+/// After the address; only where a node names a zone.
+const ZONE_COLUMN: usize = 2;
 
 /// The output of `roost cluster status`.
 pub(super) struct Report<'a> {
@@ -28,6 +32,9 @@ impl fmt::Display for Report<'_> {
         write!(f, "{}", nodes(status).indented(2))?;
         if status.hubs.len() > 1 {
             write!(f, "\n{}", hub_table(&status.hubs).indented(2))?;
+        }
+        if let Some(healing) = status.healing {
+            writeln!(f, "\n  {}", healing_line(healing))?;
         }
         for problem in problems(status) {
             writeln!(f, "\n{}", paint.bad(problem))?;
@@ -56,7 +63,8 @@ impl fmt::Display for PartitionReport<'_> {
 }
 
 fn nodes(status: &ClusterStatus) -> Table {
-    let mut table = Table::new([
+    let has_zones = status.nodes.iter().any(|node| node.zone.is_some());
+    let mut header = vec![
         "node",
         "address",
         "state",
@@ -66,7 +74,11 @@ fn nodes(status: &ClusterStatus) -> Table {
         "release",
         "disk free",
         "clock",
-    ]);
+    ];
+    if has_zones {
+        header.insert(ZONE_COLUMN, "zone");
+    }
+    let mut table = Table::with_header(header.into_iter().map(str::to_owned).collect());
     for node in &status.nodes {
         let state = match (node.reachable, node.incarnation) {
             (true, _) => "up",
@@ -74,10 +86,10 @@ fn nodes(status: &ClusterStatus) -> Table {
             (false, _) => "down",
         };
         let leads_meta = status.meta_leader == Some(node.id);
-        table.row([
+        let mut row = vec![
             node.id.to_string(),
             node.address.clone(),
-            state.to_owned(),
+            format!("{state}{}", if node.evacuated { ", evacuated" } else { "" }),
             format!("{}{}", node.leads, if leads_meta { " + meta" } else { "" }),
             node.replicas.to_string(),
             node.incarnation.to_string(),
@@ -85,7 +97,11 @@ fn nodes(status: &ClusterStatus) -> Table {
             node.free_bytes
                 .map_or("-".to_owned(), |bytes| HumanBytes(bytes).to_string()),
             clock(node),
-        ]);
+        ];
+        if has_zones {
+            row.insert(ZONE_COLUMN, node.zone.as_deref().unwrap_or("-").to_owned());
+        }
+        table.push(row);
     }
     table
 }

@@ -1,0 +1,53 @@
+//! `/admin/cluster/healing`: whether and when the cluster replaces the replicas of a node that stays down.
+
+use std::time::Duration;
+
+use roost_admin::{Healing, HealingChange};
+
+use crate::admin::healing_document;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+/// Reads the setting for self-healing. Roost's own.
+#[utoipa::path(get, path = "/admin/cluster/healing", tag = "admin", operation_id = "getHealing",
+    responses(
+        (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    respond::document(&healing_document(call.edge().unit().cluster().healing()))
+}
+
+/// Turns self-healing on or off, or changes its delay; answers with the whole setting. Roost's own.
+///
+/// Refused with 409 until an upgrade is finished.
+#[utoipa::path(put, path = "/admin/cluster/healing", tag = "admin", operation_id = "setHealing",
+    request_body = HealingChange,
+    responses(
+        (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let HealingChange {
+        enabled,
+        after_seconds,
+    } = call.json().await?;
+    if enabled.is_none() && after_seconds.is_none() {
+        return Err(ApiError::missing(
+            "the body needs `enabled`, `afterSeconds` or both",
+        ));
+    }
+    let after = after_seconds.map(Duration::from_secs);
+    if let Some(Err(error)) = after.map(roost_cluster::Healing::check_delay) {
+        return Err(ApiError::invalid(error.to_string()));
+    }
+    let changed =
+        call.on_cluster(|cluster| async move { cluster.set_healing(enabled, after).await });
+    let healing: Healing = healing_document(changed.await??);
+    let details = format!(
+        "enabled={}; afterSeconds={}",
+        healing.enabled, healing.after_seconds
+    );
+    Record::set_details(&call.request, &details);
+    respond::document(&healing)
+}
