@@ -89,8 +89,9 @@ impl fmt::Debug for CreatedHub {
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct Ceilings(pub BTreeMap<String, Ceiling>);
 
-/// New ceilings by the names of the settings; null removes one.
+/// New ceilings by the names of the settings, each a number or a string; null removes one.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[schema(value_type = BTreeMap<String, serde_json::Value>)]
 pub struct CeilingChanges(pub BTreeMap<String, Option<Ceiling>>);
 
 /// The highest value of one setting, in the notation of that setting.

@@ -92,8 +92,8 @@ struct Members {
     /// Where its messages go
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
-    /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents or
-    /// DeviceJobLifecycleEvents
+    /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents,
+    /// DeviceJobLifecycleEvents or DigitalTwinChangeEvents
     #[arg(long, visible_alias = "source", value_name = "SOURCE")]
     source_type: Option<RouteSource>,
     /// Which messages it takes; all by default
