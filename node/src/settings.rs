@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use roost_model::document::{FileStoreSettings, JobSettings, SettingsSection, TunnelSettings};
+use roost_model::document::{
+    FileStoreSettings, JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+};
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
 
@@ -34,6 +36,8 @@ pub(crate) fn section_defaults() -> Settings {
         TunnelSettings::NAME: TunnelSettings::default(),
         JobSettings::NAME: JobSettings::default(),
         FileStoreSettings::NAME: FileStoreSettings::default(),
+        ThrottleSettings::NAME: ThrottleSettings::default(),
+        MqttSettings::NAME: MqttSettings::default(),
     }))
 }
 

@@ -13,18 +13,20 @@ const EXAMPLES: &str = "\
 Examples:
   roost hub ceiling b.example.com                  show them
   roost hub ceiling b.example.com retention.partition_size=20GiB limits.max_identities=10000
+  roost hub ceiling b.example.com throttle.telemetry_per_second=500 files.max_total_size=10GiB
   roost hub ceiling b.example.com limits.max_identities=none
 
-A setting that is above its new ceiling is lowered to it. A lower retention drops events.";
+A setting that is above its new ceiling is lowered to it. A lower retention drops events. A
+ceiling of `throttle` is enforced even where the hub has set no limit, or only counts.";
 
-/// Show or set the highest retention and limits that a hub's owner may choose; needs the cluster key
+/// Show or set the highest retention, limits and rates that a hub's owner may choose; needs the cluster key
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct CeilingArgs {
     /// The hub's name
     name: HubName,
 
-    /// A retention or limit as `roost hub show` names it, and its ceiling; `none` removes it
+    /// A retention, limit or rate as `roost hub show` names it, and its ceiling; `none` removes it
     #[arg(value_name = "SETTING=VALUE", value_parser = assignment)]
     assignments: Vec<(String, String)>,
 

@@ -134,7 +134,8 @@ mod tests {
     use super::*;
 
     fn asked(words: &[&str]) -> anyhow::Result<Value> {
-        let defaults = settings::defaults(HubName::parse("hub.local").unwrap());
+        let mut defaults = settings::defaults(HubName::parse("hub.local").unwrap());
+        defaults.extend(settings::section_defaults());
         let assignments = words.iter().map(|word| assignment(word).unwrap());
         Ok(changes(&defaults, assignments.collect())?.into())
     }
@@ -148,6 +149,8 @@ mod tests {
             "aliases=10.0.0.1, 10.0.0.2",
             "events=",
             "name=12",
+            "mqtt.plaintext=true",
+            "throttle.mode=count",
         ];
         let expected = json!({
             "limits": { "max_twin_depth": 12, "max_policies": null },
@@ -155,6 +158,8 @@ mod tests {
             "aliases": ["10.0.0.1", "10.0.0.2"],
             "events": [],
             "name": "12",
+            "mqtt": { "plaintext": true },
+            "throttle": { "mode": "count" },
         });
         assert_eq!(asked(&words).unwrap(), expected);
     }
@@ -173,6 +178,7 @@ mod tests {
         for word in [
             "limits.max_twin_dept=1",
             "limits=1",
+            "mqtt.plaintext=1",
             "limits.max_twin_depth=x",
         ] {
             assert!(asked(&[word]).is_err(), "{word}");
