@@ -10,6 +10,7 @@ mod blob;
 mod bridge;
 mod bulk;
 mod checkpoint;
+mod command;
 mod configuration;
 mod connection;
 mod consumer_group;

@@ -16,7 +16,7 @@ pub(crate) struct ModuleRequest {
     /// The device in the path, when given.
     device_id: Option<String>,
     /// The module in the path, when given.
-    module_id: Option<String>,
+    pub(crate) module_id: Option<String>,
     pub(crate) authentication: Option<AuthenticationRequest>,
     /// The module's manager, for example `iotEdge`; at most 128 characters.
     managed_by: Option<String>,

@@ -60,10 +60,18 @@ pub(crate) async fn invoke_module(call: Call) -> Answer {
 
 async fn invoke(mut call: Call, identity: Identity) -> Answer {
     let request: MethodRequest = call.json_to_pass_on().await?;
+    respond::document(&call_device(&call, &identity, request).await?)
+}
+
+pub(super) async fn call_device(
+    call: &Call,
+    identity: &Identity,
+    request: MethodRequest,
+) -> Result<MethodAnswerDocument, ApiError> {
     let largest = call.edge().limits().max_method_payload_bytes;
     let method = request.into_call(largest)?;
-    let answer = call.hub().invoke_method(&identity, method).await;
+    let answer = call.hub().invoke_method(identity, method).await;
     // The reason, whatever it is: "try again" would be bad advice where the device may have done it.
     let answer = answer.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
-    respond::document(&MethodAnswerDocument::new(answer)?)
+    MethodAnswerDocument::new(answer)
 }

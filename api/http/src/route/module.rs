@@ -2,13 +2,18 @@
 
 use actix_web::http::StatusCode;
 use roost_actors::client::{IdentityDraft, IdentityView};
-use roost_model::{Authentication, Identity, Precondition};
+use roost_model::{Authentication, DeviceId, Identity, ModuleId, Precondition};
 
 use crate::call::Call;
 use crate::dto::{AuthenticationRequest, ErrorBody, ModuleDocument, ModuleRequest};
+use crate::error::ApiError;
 use crate::headers::{if_match, if_none_match};
 use crate::respond::Answer;
 use crate::{credentials, respond};
+
+/// The `api-version` of IoT Edge's identity service, which takes every status but 200 for a failure. Source:
+/// `Azure/iot-identity-service`, `aziot-cloud-client-async/src/hub`.
+const IDENTITY_SERVICE_VERSION: &str = "2017-11-08-preview";
 
 /// Lists the modules of a device. The device may do so with its own credential, and likewise read, change and
 /// delete them.
@@ -54,7 +59,7 @@ pub(crate) async fn get(call: Call) -> Answer {
             description = "Absent: create. `*`: update what is there. A tag: update that version")),
     request_body = ModuleRequest,
     responses(
-        (status = 200, description = "Updated", body = ModuleDocument, headers(("ETag" = String))),
+        (status = 200, description = "Updated, or created by the identity service of IoT Edge", body = ModuleDocument, headers(("ETag" = String))),
         (status = 201, description = "Created", body = ModuleDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "No such device or module", body = ErrorBody),
@@ -63,24 +68,40 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 413, description = "Device or hub has as many as it may", body = ErrorBody)))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let (device, module) = call.module_id()?;
-    let precondition = if_match(call.headers());
-    let mut request: ModuleRequest = call.json().await?;
+    let request: ModuleRequest = call.json().await?;
+    let view = store(&call, device, module, request).await?;
+    let is_identity_service = call.principal.is_none()
+        && matches!(
+            call.query.get("api-version"),
+            Ok(Some(IDENTITY_SERVICE_VERSION))
+        );
+    match if_match(call.headers()) {
+        None if !is_identity_service => module_response(StatusCode::CREATED, &view),
+        _ => module_response(StatusCode::OK, &view),
+    }
+}
+
+/// Creates the module, or updates it when the request has `If-Match`.
+pub(super) async fn store(
+    call: &Call,
+    device: DeviceId,
+    module: ModuleId,
+    mut request: ModuleRequest,
+) -> Result<IdentityView, ApiError> {
     let authentication = request.authentication.take();
     let managed_by = request.check(&device, &module)?;
     let identity = Identity::module(device, module);
     let hub = call.hub();
-    match precondition {
+    match if_match(call.headers()) {
         None => {
             let authentication = AuthenticationRequest::for_new(authentication)?;
             let draft = draft(identity, authentication, managed_by);
-            let view = hub.create_identity(draft).await?;
-            module_response(StatusCode::CREATED, &view)
+            Ok(hub.create_identity(draft).await?)
         }
         Some(precondition) => {
             let authentication = credentials::for_update(hub, &identity, authentication).await?;
             let draft = draft(identity, authentication, managed_by);
-            let view = hub.update_identity(draft, precondition).await?;
-            module_response(StatusCode::OK, &view)
+            Ok(hub.update_identity(draft, precondition).await?)
         }
     }
 }
@@ -117,7 +138,7 @@ fn draft(
     }
 }
 
-fn module_response(status: StatusCode, view: &IdentityView) -> Answer {
+pub(super) fn module_response(status: StatusCode, view: &IdentityView) -> Answer {
     let document = ModuleDocument::from(view);
     respond::tagged(status, &document.etag, &document)
 }

@@ -2,7 +2,7 @@
 
 use crate::route::row::routes;
 use crate::route::{
-    blob, bridge, bulk, checkpoint, configuration, connection, consumer_group, device,
+    blob, bridge, bulk, checkpoint, command, configuration, connection, consumer_group, device,
     device_queue, devicebound, event_page, event_stream, feedback, file_notification, file_upload,
     job, job_link, keys, method, module, statistics, stream, telemetry, transfer_job, twin,
     twin_query, web_socket,
@@ -32,6 +32,11 @@ routes! {
     PUT    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::put_module,
     POST   "/twins/{id}/methods"                       ServiceConnect => method::invoke_device,
     POST   "/twins/{id}/modules/{mid}/methods"         ServiceConnect => method::invoke_module,
+    POST   "/digitaltwins/{id}/commands/{command}"     ServiceConnect => command::of_device
+        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"],
+    POST   "/digitaltwins/{id}/components/{component}/commands/{command}"
+                                                       ServiceConnect => command::of_component
+        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"],
     POST   "/twins/{id}/streams/{name}"                ServiceConnect => stream::request_device
         {audit("request device stream")},
     POST   "/twins/{id}/modules/{mid}/streams/{name}"  ServiceConnect => stream::request_module

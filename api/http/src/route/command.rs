@@ -1,0 +1,87 @@
+//! `/digitaltwins/{id}/…/commands`: direct methods whose request and response are the bare payloads.
+
+use actix_web::HttpResponse;
+use actix_web::http::header;
+use roost_model::limits::MAX_METHOD_TIMEOUT_SECONDS;
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use super::method::{self, MethodRequest};
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, JSON, REQUEST_ID_HEADER};
+use crate::json;
+use crate::respond::Answer;
+
+/// Invokes a command of a Plug and Play device.
+#[utoipa::path(post, path = "/digitaltwins/{id}/commands/{command}", tag = "service",
+    operation_id = "invokeCommand",
+    params(("id" = String, Path, description = "Device id, case-sensitive"), ("command" = String, Path),
+        ("connectTimeoutInSeconds" = Option<u32>, Query, description = "0 to 300; 0 by default"),
+        ("responseTimeoutInSeconds" = Option<u32>, Query, description = "5 to 300; 30 by default")),
+    request_body = Option<serde_json::Value>,
+    responses(
+        (status = 200, description = "The device's payload", body = serde_json::Value,
+            headers(("x-ms-command-statuscode" = i32, description = "The device's status"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
+        (status = 504, body = ErrorBody)))]
+pub(crate) async fn of_device(call: Call) -> Answer {
+    let name = call.params.get("command").to_owned();
+    invoke(call, name).await
+}
+
+/// Invokes a command of a component: the method `{component}*{command}`.
+#[utoipa::path(post, path = "/digitaltwins/{id}/components/{component}/commands/{command}", tag = "service",
+    operation_id = "invokeComponentCommand",
+    params(("id" = String, Path, description = "Device id, case-sensitive"),
+        ("component" = String, Path), ("command" = String, Path),
+        ("connectTimeoutInSeconds" = Option<u32>, Query, description = "0 to 300; 0 by default"),
+        ("responseTimeoutInSeconds" = Option<u32>, Query, description = "5 to 300; 30 by default")),
+    request_body = Option<serde_json::Value>,
+    responses(
+        (status = 200, description = "The device's payload", body = serde_json::Value,
+            headers(("x-ms-command-statuscode" = i32, description = "The device's status"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
+        (status = 504, body = ErrorBody)))]
+pub(crate) async fn of_component(call: Call) -> Answer {
+    let params = &call.params;
+    let name = format!("{}*{}", params.get("component"), params.get("command"));
+    invoke(call, name).await
+}
+
+async fn invoke(mut call: Call, name: String) -> Answer {
+    let device = call.device()?;
+    let request = MethodRequest {
+        method_name: Some(name),
+        payload: payload(&call.body().await?)?,
+        response_timeout_in_seconds: seconds(&call, "responseTimeoutInSeconds")?,
+        connect_timeout_in_seconds: seconds(&call, "connectTimeoutInSeconds")?,
+    };
+    let answer = method::call_device(&call, &device, request).await?;
+    Ok(HttpResponse::Ok()
+        .insert_header((header::CONTENT_TYPE, JSON))
+        .insert_header(("x-ms-command-statuscode", answer.status.to_string()))
+        .insert_header((REQUEST_ID_HEADER, Uuid::new_v4().to_string()))
+        .body(answer.payload.get().to_owned()))
+}
+
+/// A command without an argument has no body.
+fn payload(body: &[u8]) -> Result<Option<Box<RawValue>>, ApiError> {
+    let text = json::text(body)?;
+    let given = Some(text.trim()).filter(|text| !text.is_empty());
+    let payload = given.map(serde_json::from_str).transpose();
+    payload.map_err(|error| ApiError::unreadable("the body", &error))
+}
+
+fn seconds(call: &Call, name: &str) -> Result<Option<u32>, ApiError> {
+    let parse = |text: &str| {
+        text.parse().map_err(|_| {
+            ApiError::invalid(format!(
+                "{name} must be a whole number of at most {MAX_METHOD_TIMEOUT_SECONDS}"
+            ))
+        })
+    };
+    call.query.get(name)?.map(parse).transpose()
+}
