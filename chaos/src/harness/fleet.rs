@@ -83,6 +83,8 @@ pub struct Fleet {
     running: BTreeMap<u64, NodeProcess>,
     /// Nodes that are somewhere else than the plan says.
     places: BTreeMap<u64, Place>,
+    /// The zones of the nodes that name one.
+    zones: BTreeMap<u64, String>,
     /// Claims the addresses for as long as the fleet lives.
     _claim: File,
 }
@@ -139,6 +141,7 @@ impl Fleet {
             authority,
             running: BTreeMap::new(),
             places: BTreeMap::new(),
+            zones: BTreeMap::new(),
             _claim: claim,
         })
     }
@@ -194,6 +197,7 @@ impl Fleet {
             logs: self.plan.logs,
             trims_at_once: self.trims_at_once && release.is_current,
             data: self.data(id),
+            zone: self.zones.get(&id).cloned(),
         };
         let file = folder.join(format!("node-{id}.toml"));
         fs::write(&file, config.to_string())?;
@@ -231,6 +235,11 @@ impl Fleet {
     /// Where node `id` runs from its next start on.
     pub fn place(&mut self, id: u64, place: Place) {
         self.places.insert(id, place);
+    }
+
+    /// The zone that node `id` names from its next start on.
+    pub fn set_zone(&mut self, id: u64, zone: &str) {
+        self.zones.insert(id, zone.to_owned());
     }
 
     /// Which release node `id` runs from its next start on.

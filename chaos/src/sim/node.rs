@@ -13,7 +13,8 @@ use anyhow::Context as _;
 use roost_actors::sink::Connector;
 use roost_actors::{ActorSystem, FileStorage, Hubs, Timings};
 use roost_cluster::{
-    Cluster, ClusterSettings, NewUnit, PartitionHandle, Storage, StorageConfig, blocking,
+    Cluster, ClusterSettings, LaunchOptions, NewUnit, PartitionHandle, Storage, StorageConfig,
+    Zone, blocking,
 };
 use roost_edge::Edge;
 use roost_engine::LogDrive;
@@ -67,6 +68,7 @@ pub(super) enum Standstill {
 #[derive(Debug, Clone)]
 pub(super) struct NodePlan {
     pub config: ClusterSettings,
+    pub zone: Option<Zone>,
     pub unit: NewUnit,
     pub hub: HubName,
     pub timings: Timings,
@@ -437,8 +439,9 @@ async fn start(
 ) -> anyhow::Result<()> {
     let node = plan.config.me();
     let transport = Arc::new(network.bind(node));
+    let (clock, launch) = (Arc::new(clock), LaunchOptions::default().zone(plan.zone));
     let cluster =
-        Cluster::launch_on(storage, plan.config, transport, Arc::new(clock), plan.unit).await?;
+        Cluster::launch_on_with(storage, plan.config, transport, clock, plan.unit, launch).await?;
     let options = roost_files::Options {
         min_free_bytes: 0,
         run_blocking: |operation| Box::pin(blocking::run(operation)),

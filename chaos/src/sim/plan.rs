@@ -37,6 +37,8 @@ pub(super) struct Conditions {
     pub(super) deaf_probes: bool,
     /// Whether the first hub routes its telemetry to the world's endpoint.
     pub(super) routes: bool,
+    /// Whether nodes name zones: 1 and 2 the first, 3 and 4 the second, and so on.
+    pub(super) zones: bool,
 }
 
 /// The founders of a cluster, as the configuration of each names them.
@@ -56,6 +58,7 @@ pub(super) fn draw(seed: u64, node_id: u64, founders: &[u64]) -> anyhow::Result<
     let unused = PathBuf::new;
     Ok(NodePlan {
         connector: None,
+        zone: None,
         config: ClusterSettings {
             name: "sim".to_owned(),
             node_id,
@@ -128,6 +131,7 @@ impl Conditions {
             moves: false,
             deaf_probes: false,
             routes: false,
+            zones: false,
         }
     }
 
@@ -147,6 +151,7 @@ impl Conditions {
             moves: random.chance(30),
             deaf_probes: random.chance(50),
             routes: random.chance(30),
+            zones: false,
             initial_level: match kind {
                 10..20 => Level::FIRST,
                 20..35 => Level(Level::NEWEST.0 - 1),

@@ -3,8 +3,11 @@
 mod beginnings;
 mod divergence;
 mod drain;
+mod healing;
 mod hubs;
+mod lateness;
 mod leadership;
+mod local_reads;
 mod messages;
 mod methods;
 mod moves;

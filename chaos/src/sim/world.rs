@@ -123,6 +123,9 @@ impl World {
         plan.unit.settings.configuration.retention.age = self.conditions.retention;
         plan.connector = Some(Arc::new(self.endpoint.clone()));
         plan.config.newest_level = self.upgrade.first();
+        if self.conditions.zones {
+            plan.zone = Some(format!("zone-{}", id.div_ceil(2)).parse()?);
+        }
         let clock = Random::new(self.seed, &format!("clock {id}"));
         let clock = NodeClock::new(self.time.clone(), clock);
         let node = SimNode::new(plan, folder, clock, self.network.clone(), random);

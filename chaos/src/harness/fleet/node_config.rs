@@ -21,6 +21,7 @@ pub(super) struct NodeConfig {
     /// Whether events are dropped for their age right after the cluster's time has moved, and not an hour later.
     pub(super) trims_at_once: bool,
     pub(super) data: PathBuf,
+    pub(super) zone: Option<String>,
 }
 
 impl fmt::Display for NodeConfig {
@@ -36,6 +37,9 @@ impl fmt::Display for NodeConfig {
             logs,
             ..
         } = self;
+        if let Some(zone) = &self.zone {
+            writeln!(f, "[node]\nzone = {zone:?}")?;
+        }
         writeln!(f, "[cluster]\nnode_id = {id}\nlisten = \"{address}:7600\"")?;
         writeln!(f, "peers = [")?;
         for (id, address) in &self.peers {

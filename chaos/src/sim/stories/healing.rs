@@ -1,0 +1,173 @@
+//! Six nodes in three zones lose a zone, or a node for good.
+
+use std::collections::BTreeSet;
+
+use roost_model::Level;
+
+use super::*;
+use crate::sim::invariant;
+
+const ZONES: [[u64; 2]; 3] = [[1, 2], [3, 4], [5, 6]];
+const DELAY: Duration = Duration::from_secs(8);
+
+/// The voters of each partition as its leader knows them; none unless all are led, and have the voters of their placement.
+fn settled_voters(world: &World) -> Option<Vec<Vec<u64>>> {
+    let services = world.nodes.values().filter_map(SimNode::services);
+    let mut led = Vec::new();
+    for services in services {
+        let own = services.system.unit().status().partitions.into_iter();
+        led.extend(own.filter(|one| one.leader == Some(services.node.get())));
+    }
+    let is_settled = led
+        .iter()
+        .all(|one| BTreeSet::from_iter(&one.voters) == BTreeSet::from_iter(&one.replicas));
+    (is_settled && led.len() == usize::from(PARTITIONS))
+        .then(|| led.into_iter().map(|one| one.voters).collect())
+}
+
+fn is_spread(voters: &[u64]) -> bool {
+    let is_used = |zone: &[u64; 2]| zone.iter().any(|node| voters.contains(node));
+    voters.len() == 3 && ZONES.iter().all(is_used)
+}
+
+#[track_caller]
+fn until_voters(world: &mut World, holds: impl Fn(&[u64]) -> bool) {
+    let is_so = |world: &mut World| {
+        world.time.now().is_multiple_of(100)
+            && settled_voters(world).is_some_and(|all| all.iter().all(|voters| holds(voters)))
+    };
+    let has_come = world.run_until(LIMIT, is_so).unwrap();
+    assert!(has_come, "{:?}", settled_voters(world));
+}
+
+/// Clients work at all nodes.
+fn in_three_zones(name: &str) -> (World, SimHubs) {
+    let conditions = Conditions {
+        zones: true,
+        ..Conditions::usual()
+    };
+    let mut world = started(unstarted((1..=6).collect(), conditions, 1, name));
+    until_voters(&mut world, is_spread);
+    let mut hubs = SimHubs::new(1, &world, None).unwrap();
+    assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
+    hubs.follow(&world);
+    pass(&mut world, 2_000);
+    (world, hubs)
+}
+
+/// Changes the delay through a node, which needs a majority of the meta group.
+fn set_delay(world: &mut World, node: u64, delay: Duration) {
+    let set = command(world, node, |cluster| async move {
+        cluster.set_healing(None, Some(delay)).await
+    });
+    assert!(set.unwrap().enabled, "a new cluster heals by default");
+}
+
+#[test]
+fn the_loss_of_any_zone_stops_no_partition() {
+    let _in_place = InPlace::enter();
+    let (mut world, mut hubs) = in_three_zones("zones");
+    for (zone, survivor) in ZONES.into_iter().zip([3, 5, 1]) {
+        for node in zone {
+            world.crash(NodeId(node), Loss::Unsynced).unwrap();
+        }
+        // A leader is announced once a majority has committed an entry of its term.
+        let all_led = |world: &mut World| (0..PARTITIONS).all(|id| is_led(world, PartitionId(id)));
+        assert!(world.run_until(Duration::from_secs(5), all_led).unwrap());
+        set_delay(&mut world, survivor, Duration::from_secs(600 + survivor));
+        pass(&mut world, 2_000);
+        world = started(world);
+        hubs.follow(&world);
+        pass(&mut world, 2_000);
+    }
+    assert_all_promises_hold(&mut world, &mut hubs);
+}
+
+/// Kills a node that has a replica, and waits until its neighbour in the zone has taken over.
+fn lose_node(world: &mut World) -> (NodeId, u64) {
+    set_delay(world, 1, DELAY);
+    let victim = meta(world, 1).replicas(FIRST_UNIT, PartitionId(0))[0];
+    let witness = victim.get() % 6 + 1;
+    world.crash(victim, Loss::Unsynced).unwrap();
+    pass(world, DELAY.as_millis() as u64 - 1_000);
+    let replicas = meta(world, witness);
+    let replicas = replicas.replicas(FIRST_UNIT, PartitionId(0));
+    assert!(replicas.contains(&victim), "healed before the delay");
+    until_voters(world, |voters| {
+        is_spread(voters) && !voters.contains(&victim.get())
+    });
+    (victim, witness)
+}
+
+#[test]
+fn the_replicas_of_a_node_that_is_gone_for_good_are_made_anew_in_its_zone() {
+    let _in_place = InPlace::enter();
+    let (mut world, mut hubs) = in_three_zones("healing");
+    let (victim, _) = lose_node(&mut world);
+    world.leave(victim);
+    let is_removed = |world: &mut World| !world.nodes.contains_key(&victim);
+    assert!(world.run_until(LIMIT, is_removed).unwrap());
+    assert_all_promises_hold(&mut world, &mut hubs);
+}
+
+#[test]
+fn an_evacuated_node_that_comes_and_goes_gets_no_replicas_until_it_stays() {
+    let _in_place = InPlace::enter();
+    let (mut world, mut hubs) = in_three_zones("flapping");
+    let (victim, witness) = lose_node(&mut world);
+    let holds_replicas = |world: &World| {
+        let meta = meta(world, witness);
+        (0..PARTITIONS).any(|id| meta.replicas(FIRST_UNIT, PartitionId(id)).contains(&victim))
+    };
+    for _ in 0..3 {
+        world.start(victim).unwrap();
+        pass(&mut world, DELAY.as_millis() as u64 - 2_000);
+        assert!(!holds_replicas(&world));
+        let left = invariant::leftovers(&world.nodes[&victim], FIRST_UNIT);
+        let is_stale = |left: &String| left == "rows in table identity";
+        assert!(!left.iter().any(is_stale), "{left:?}");
+        world.crash(victim, Loss::Nothing).unwrap();
+        pass(&mut world, 1_000);
+    }
+    world.start(victim).unwrap();
+    assert!(
+        world
+            .run_until(LIMIT, |world| holds_replicas(world))
+            .unwrap()
+    );
+    until_voters(&mut world, is_spread);
+    assert_all_promises_hold(&mut world, &mut hubs);
+}
+
+#[test]
+fn an_upgraded_cluster_does_not_heal_until_its_operator_says_so() {
+    let _in_place = InPlace::enter();
+    let conditions = Conditions {
+        initial_level: Level::ROUTES,
+        zones: true,
+        ..Conditions::usual()
+    };
+    let mut world = started(unstarted((1..=6).collect(), conditions, 1, "opt-in"));
+    pass(&mut world, 3_000);
+    world.heal().unwrap();
+    assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
+    until_voters(&mut world, is_spread);
+    let set = command(&mut world, 1, |cluster| async move {
+        cluster.set_healing(None, Some(DELAY)).await
+    });
+    assert!(!set.unwrap().enabled);
+    let victim = meta(&world, 1).replicas(FIRST_UNIT, PartitionId(0))[0];
+    let witness = victim.get() % 6 + 1;
+    world.crash(victim, Loss::Nothing).unwrap();
+    pass(&mut world, 2 * DELAY.as_millis() as u64);
+    let placement = meta(&world, witness);
+    assert!(
+        placement
+            .replicas(FIRST_UNIT, PartitionId(0))
+            .contains(&victim)
+    );
+    command(&mut world, witness, |cluster| async move {
+        cluster.set_healing(Some(true), None).await.unwrap()
+    });
+    until_voters(&mut world, |voters| !voters.contains(&victim.get()));
+}

@@ -1,0 +1,36 @@
+//! Nodes that stand still.
+
+use super::*;
+use crate::sim::node::Standstill;
+
+#[test]
+fn nodes_that_were_late_together_lose_no_link_and_hold_no_election() {
+    let _in_place = InPlace::enter();
+    let mut world = formed(1, "late");
+    pass(&mut world, 10_000);
+    let terms = |world: &World| {
+        let partitions = cluster(world, 1).first_hub().status().partitions;
+        Vec::from_iter(partitions.iter().map(|one| (one.leader, one.term)))
+    };
+    let before = terms(&world);
+    let events = (1..=NODES).map(|node| cluster(&world, node).network().link_events());
+    let events = Vec::from_iter(events);
+
+    for node in world.nodes.values_mut() {
+        node.hold(Some(Standstill::Process));
+    }
+    pass(&mut world, 5_000);
+    // Each finds the others silent when it goes on.
+    for node in 1..=NODES {
+        world.nodes.get_mut(&NodeId(node)).unwrap().hold(None);
+        pass(&mut world, 400);
+    }
+    pass(&mut world, 5_000);
+
+    assert!(events.iter().all(|events| events.is_empty()));
+    assert_eq!(terms(&world), before);
+    let late = command(&mut world, 1, |cluster| async move {
+        cluster.lateness().total()
+    });
+    assert!((4_500..=5_100).contains(&late.as_millis()), "{late:?}");
+}
