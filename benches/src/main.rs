@@ -1,5 +1,6 @@
 //! `roost-load`: puts load on MQTT brokers of this machine and measures how they take it, has a hub bring
-//! messages to devices, sends and reads over AMQP, and finds out what the longest requests do to others.
+//! messages to devices, sends and reads over AMQP, finds out what the longest requests do to others, and
+//! takes a large fleet through failures.
 //!
 //! ```text
 //! options ─► seats (credentials, topics) ─► connections at a bounded rate ─► closed loop | open loop | idle
@@ -14,6 +15,7 @@ mod closed_loop;
 mod commands;
 mod connect;
 mod etcd;
+mod fleet;
 mod idle;
 mod in_flight;
 mod measurement;
@@ -22,6 +24,7 @@ mod neighbours;
 mod open_loop;
 mod options;
 mod pacer;
+mod process;
 mod provision;
 mod publish;
 mod report;
@@ -46,6 +49,8 @@ async fn main() -> anyhow::Result<()> {
         Action::Neighbours(options) => neighbours::run(&options).await,
         Action::AmqpPublish(options) => amqp::publish(&options).await,
         Action::AmqpRead(options) => amqp::read(&options).await,
+        Action::Fleet(options) => Box::pin(fleet::run(&options)).await,
+        Action::FleetWorker => fleet::work().await,
         Action::Etcd(options) => etcd::run(&options).await,
     }
 }

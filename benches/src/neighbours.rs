@@ -12,7 +12,6 @@ mod https;
 pub(crate) mod kind;
 mod node;
 mod others;
-mod process;
 mod report;
 mod request;
 

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
+use crate::fleet::options::Fleet;
 use crate::neighbours::kind::Kind;
 use crate::targets::Targets;
 
@@ -35,6 +36,12 @@ pub(crate) enum Action {
     /// Make the longest requests that the limits allow, and measure what they cost and what other clients of
     /// the node notice.
     Neighbours(Neighbours),
+    /// Attach a large fleet to the cluster of `roost dev`, let something happen to it, and measure what the devices
+    /// notice. Exits with 1 if a goal is missed.
+    Fleet(Fleet),
+    /// One process of `fleet`.
+    #[command(hide = true)]
+    FleetWorker,
 }
 
 /// Whom to connect to, and as whom.

@@ -99,6 +99,6 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
 }
 
 /// Not all the same byte: no layer may win by compressing.
-fn payload(size: usize) -> Vec<u8> {
+pub(crate) fn payload(size: usize) -> Vec<u8> {
     (0..size).map(|index| (index * 167 % 251) as u8).collect()
 }

@@ -2,8 +2,8 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::process::Process;
 use super::request::Request;
+use crate::process::Process;
 
 /// How often a request is made to find out what it takes.
 const ROUNDS: usize = 11;

@@ -10,7 +10,7 @@ use roost_mqtt::azure;
 use roost_mqtt::client::{Client, ConnectOptions, Tls};
 use rustls::ClientConfig;
 
-use super::process::Process;
+use crate::process::Process;
 use crate::provision;
 use crate::targets::Targets;
 

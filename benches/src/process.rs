@@ -1,24 +1,39 @@
+use std::time::Duration;
+
 use anyhow::Context;
 
-/// The memory of a node's process, as the kernel counts it.
+/// The memory and the processor time of a process, as the kernel counts it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Process(pub(super) u32);
+pub(crate) struct Process(pub(crate) u32);
 
 impl Process {
     /// Resident memory now, in bytes.
-    pub(super) fn resident(self) -> anyhow::Result<u64> {
+    pub(crate) fn resident(self) -> anyhow::Result<u64> {
         self.read("VmRSS:")
     }
 
     /// The most resident memory since [`Process::forget_peak`], in bytes.
-    pub(super) fn peak(self) -> anyhow::Result<u64> {
+    pub(crate) fn peak(self) -> anyhow::Result<u64> {
         self.read("VmHWM:")
     }
 
     /// The peak is what is resident now (proc(5), `clear_refs`).
-    pub(super) fn forget_peak(self) -> anyhow::Result<()> {
+    pub(crate) fn forget_peak(self) -> anyhow::Result<()> {
         let path = format!("/proc/{}/clear_refs", self.0);
         std::fs::write(&path, "5").with_context(|| path)
+    }
+
+    /// User and system time of all its threads.
+    pub(crate) fn cpu_time(self) -> anyhow::Result<Duration> {
+        let path = format!("/proc/{}/stat", self.0);
+        let stat = std::fs::read_to_string(&path).with_context(|| path.clone())?;
+        // The name in parentheses may have spaces; `utime` and `stime` are the 12th and 13th field after it.
+        let (_, fields) = stat.rsplit_once(") ").with_context(|| path)?;
+        let times = fields.split(' ').skip(11).take(2).map(str::parse::<u64>);
+        let ticks: u64 = times.sum::<Result<_, _>>()?;
+        Ok(Duration::from_millis(
+            ticks * 1000 / rustix::param::clock_ticks_per_second(),
+        ))
     }
 
     fn read(self, name: &str) -> anyhow::Result<u64> {

@@ -1,0 +1,315 @@
+//! The nodes of a `roost dev` folder: their processes, their logs and the commands of their operator.
+
+use std::fmt::Write as _;
+use std::fs::{File, OpenOptions, TryLockError};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, ensure};
+use reqwest::Method;
+use roost_chaos::harness::{DevFile, DevNode, Patience, Probes, ServiceClient, Signal, until};
+use rustix::process::{Pid, kill_process};
+use serde_json::Value;
+use tokio::process::Command;
+
+use super::protocol::{KEY, device_name};
+use crate::process::Process;
+use crate::targets::Targets;
+
+/// For a node to stop or to serve, also under a waiting fleet.
+const NODE_PATIENCE: Patience = Patience::seconds(120);
+/// Devices of one import request.
+const IMPORT_BATCH: usize = 20_000;
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A cluster on this machine. Nodes are named by their index.
+#[derive(Debug)]
+pub(super) struct Cluster {
+    folder: PathBuf,
+    file: DevFile,
+    /// The program that the nodes run.
+    binary: PathBuf,
+    /// The hub's owner at the first node.
+    owner: ServiceClient,
+}
+
+/// A paused node, which goes on when this is dropped.
+#[derive(Debug)]
+pub(super) struct Paused(Process);
+
+impl Cluster {
+    pub(super) fn open(folder: &Path) -> anyhow::Result<Self> {
+        let folder = std::path::absolute(folder)?;
+        let file =
+            DevFile::read(&folder).context("--data must be the folder of a running `roost dev`")?;
+        let addresses = file.nodes.iter().map(DevNode::https_address).collect();
+        Targets::new(addresses).map_err(|error| anyhow!(error))?;
+        let count = file.nodes.len();
+        ensure!(
+            count >= 3,
+            "the cluster has {count} nodes, and needs at least 3"
+        );
+        let mut cluster = Self {
+            owner: ServiceClient::owner(&file, &file.nodes[0])?,
+            folder,
+            file,
+            binary: PathBuf::new(),
+        };
+        for node in cluster.nodes() {
+            let Process(pid) = cluster.running(node)?;
+            cluster.binary = std::fs::read_link(format!("/proc/{pid}/exe"))?;
+        }
+        Ok(cluster)
+    }
+
+    pub(super) fn nodes(&self) -> Range<usize> {
+        0..self.file.nodes.len()
+    }
+
+    pub(super) fn id(&self, node: usize) -> u64 {
+        self.file.nodes[node].id
+    }
+
+    fn path(&self, node: usize, ending: &str) -> PathBuf {
+        self.folder.join(format!("node-{}{ending}", self.id(node)))
+    }
+
+    /// The process that holds the lock of the node's data folder. The number in a file that is not locked may be
+    /// another program's by now.
+    pub(super) fn process(&self, node: usize) -> Option<Process> {
+        let file = File::open(self.path(node, "/roost.pid")).ok()?;
+        let Err(TryLockError::WouldBlock) = file.try_lock_shared() else {
+            return None;
+        };
+        std::io::read_to_string(file)
+            .ok()?
+            .trim()
+            .parse()
+            .ok()
+            .map(Process)
+    }
+
+    pub(super) fn running(&self, node: usize) -> anyhow::Result<Process> {
+        let process = self.process(node);
+        process.with_context(|| format!("node {} does not run", self.id(node)))
+    }
+
+    /// Resident bytes of each node; 0 for one that does not run.
+    pub(super) fn memory(&self) -> Vec<u64> {
+        let resident = |node| self.process(node)?.resident().ok();
+        self.nodes()
+            .map(|node| resident(node).unwrap_or(0))
+            .collect()
+    }
+
+    /// Processor time of each node's present process.
+    pub(super) fn cpu_times(&self) -> Vec<Duration> {
+        let time = |node| self.process(node)?.cpu_time().ok();
+        self.nodes()
+            .map(|node| time(node).unwrap_or_default())
+            .collect()
+    }
+
+    /// Processor time of all nodes since [`Cluster::cpu_times`] gave `before`.
+    pub(super) fn cpu_since(&self, before: &[Duration]) -> Duration {
+        let pairs = self.cpu_times().into_iter().zip(before);
+        pairs
+            .map(|(now, before)| now.checked_sub(*before).unwrap_or(now))
+            .sum()
+    }
+
+    pub(super) fn log_bytes(&self, node: usize) -> u64 {
+        self.path(node, ".log")
+            .metadata()
+            .map_or(0, |log| log.len())
+    }
+
+    pub(super) fn signal(&self, node: usize, signal: Signal) -> anyhow::Result<()> {
+        send(self.running(node)?, signal)
+    }
+
+    pub(super) fn pause(&self, node: usize) -> anyhow::Result<Paused> {
+        let process = self.running(node)?;
+        send(process, Signal::STOP)?;
+        Ok(Paused(process))
+    }
+
+    /// Starts a node again, once its process has exited. It outlives this program; `roost dev` adopts it.
+    pub(super) async fn start(&self, node: usize) -> anyhow::Result<()> {
+        until("the exit of a node", NODE_PATIENCE, async || {
+            match self.process(node) {
+                Some(_) => Err("it runs"),
+                None => Ok(()),
+            }
+        })
+        .await?;
+        let log = OpenOptions::new()
+            .append(true)
+            .create(true)
+            .open(self.path(node, ".log"))?;
+        Command::new(&self.binary)
+            .args(["node", "--config"])
+            .arg(self.path(node, ".toml"))
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .process_group(0)
+            .spawn()
+            .with_context(|| format!("cannot start {}", self.binary.display()))?;
+        Ok(())
+    }
+
+    fn probes(&self, node: usize) -> anyhow::Result<Probes> {
+        Probes::at(self.file.nodes[node].metrics_address())
+    }
+
+    pub(super) async fn until_ready(&self, node: usize) -> anyhow::Result<()> {
+        let ready = self.probes(node)?.until_ready(NODE_PATIENCE).await;
+        ready.with_context(|| format!("node {}", self.id(node)))
+    }
+
+    /// Connections that the first node's limit of open files allows.
+    pub(super) async fn connections_allowed(&self) -> anyhow::Result<usize> {
+        Ok(self
+            .probes(0)?
+            .metric("roost_connection_files_allowed")
+            .await? as usize)
+    }
+
+    /// Runs a command of `roost` against this cluster, and returns its output.
+    pub(super) async fn command(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let output = Command::new(&self.binary)
+            .args(arguments)
+            .env("ROOST_DATA", &self.folder)
+            .env_remove("ROOST_CONNECTION_STRING")
+            .env_remove("ROOST_CA")
+            .stdin(Stdio::null())
+            .kill_on_drop(true)
+            .output()
+            .await?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(
+            output.status.success(),
+            "roost {}: {errors}",
+            arguments.join(" ")
+        );
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    /// Creates or replaces a policy for devices, and returns its connection string.
+    pub(super) async fn put_policy(&self, name: &str) -> anyhow::Result<String> {
+        let (path, rights) = (
+            format!("/admin/policies/{name}"),
+            serde_json::json!({ "rights": "DeviceConnect" }),
+        );
+        let policy: Value = self.owner.call(Method::PUT, &path, Some(&rights)).await?;
+        let key = policy["primaryKey"]
+            .as_str()
+            .context("a policy without a key")?;
+        let host = &self.file.hostname;
+        Ok(format!(
+            "HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}"
+        ))
+    }
+
+    /// Moves the hub to these nodes, and waits until it is there.
+    pub(super) async fn move_hub(&self, nodes: Range<usize>) -> anyhow::Result<()> {
+        let hub: Value = self.owner.call(Method::GET, "/admin/hub", None).await?;
+        let name = hub["name"].as_str().context("a hub without a name")?;
+        let ids = Vec::from_iter(nodes.map(|node| self.id(node).to_string())).join(",");
+        self.command(&["hub", "move", name, "--to", &ids])
+            .await
+            .map(drop)
+    }
+
+    /// Imports the first `count` devices, apart from batches whose last device is there from an earlier run.
+    pub(super) async fn import(&self, count: usize) -> anyhow::Result<()> {
+        let default_limit = roost_model::Limits::default().max_identities;
+        if count as u64 + 1_000 > default_limit {
+            self.command(&[
+                "hub",
+                "set",
+                &format!("limits.max_identities={}", 2 * count),
+            ])
+            .await?;
+        }
+        for first in (0..count).step_by(IMPORT_BATCH) {
+            let batch = first..count.min(first + IMPORT_BATCH);
+            if self
+                .owner
+                .device(&device_name(batch.end - 1).parse()?)
+                .await
+                .is_ok()
+            {
+                continue;
+            }
+            let mut lines = String::new();
+            for id in batch.map(device_name) {
+                let keys = format_args!(r#"{{"primaryKey":"{KEY}","secondaryKey":"{KEY}"}}"#);
+                writeln!(
+                    lines,
+                    r#"{{"id":"{id}","authentication":{{"type":"sas","symmetricKey":{keys}}}}}"#
+                )?;
+            }
+            let request = self.owner.authorized(Method::POST, "/admin/import");
+            let answer = request
+                .timeout(IMPORT_TIMEOUT)
+                .body(lines)
+                .send()
+                .await?
+                .text()
+                .await?;
+            let last = answer.lines().last().unwrap_or_default();
+            ensure!(
+                last.contains(r#""failed":0"#),
+                "the import has failed: {last:.500}"
+            );
+        }
+        Ok(())
+    }
+
+    /// Events that the hub has stored since it was created.
+    pub(super) async fn events(&self) -> anyhow::Result<u64> {
+        until(
+            "the ends of the partitions",
+            Patience::seconds(60),
+            async || {
+                let mut sum = 0;
+                for partition in 0..self.owner.partition_count().await? {
+                    sum += self.owner.end_of(partition).await?;
+                }
+                anyhow::Ok(sum)
+            },
+        )
+        .await
+    }
+
+    /// The leader of the meta group, and the sum of the partitions' terms, which each election raises.
+    pub(super) async fn leadership(&self) -> anyhow::Result<(Option<u64>, u64)> {
+        let mut terms = std::collections::BTreeMap::new();
+        let mut meta_leader = None;
+        for node in &self.file.nodes {
+            let status = ServiceClient::owner(&self.file, node)?.cluster().await?;
+            meta_leader = meta_leader.or(status.meta_leader);
+            for partition in status.partitions {
+                let term: &mut u64 = terms.entry(partition.id).or_default();
+                *term = partition.term.unwrap_or(0).max(*term);
+            }
+        }
+        Ok((meta_leader, terms.values().sum()))
+    }
+}
+
+impl Drop for Paused {
+    fn drop(&mut self) {
+        // It fails only if somebody has killed the node meanwhile.
+        let _ = send(self.0, Signal::CONT);
+    }
+}
+
+fn send(Process(pid): Process, signal: Signal) -> anyhow::Result<()> {
+    let pid = Pid::from_raw(i32::try_from(pid)?).context("process 0")?;
+    Ok(kill_process(pid, signal)?)
+}

@@ -1,0 +1,246 @@
+//! The scenarios in which something happens to nodes or credentials, and what the other devices may notice of it.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{bail, ensure};
+use roost_chaos::harness::{Signal, now};
+use tokio::time::sleep;
+
+use super::goals::Goals;
+use super::options::Scenario;
+use super::protocol::{Affected, Gauges, Temporary};
+use super::stage::{POLICY, Stage};
+use crate::process::Process;
+
+const WAIT_GOAL_SECONDS: f64 = 2.0;
+/// Nothing tells the others of a pause; they find out by a timeout.
+const PAUSE_WAIT_GOAL_SECONDS: f64 = 4.0;
+const RETURN_GOAL: Duration = Duration::from_secs(90);
+const MEMORY_GOAL: f64 = 2.0;
+const LOG_GOAL_MB: f64 = 10.0;
+
+/// How long devices are waited for.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the devices of a paused node take to give it up.
+const PAUSE_DETECTION: Duration = Duration::from_secs(5);
+/// How long the fleet dials a cluster that is down.
+const OUTAGE: Duration = Duration::from_secs(3);
+
+/// A node before the failure.
+struct Before {
+    node: usize,
+    process: Process,
+    resident: u64,
+    log_bytes: u64,
+}
+
+/// Runs the scenario of the options, and checks its goals.
+pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let scenario = stage.options.scenario;
+    let mut before = Vec::new();
+    for node in stage.cluster.nodes() {
+        let process = stage.cluster.running(node)?;
+        process.forget_peak()?;
+        let (resident, log_bytes) = (process.resident()?, stage.cluster.log_bytes(node));
+        before.push(Before {
+            node,
+            process,
+            resident,
+            log_bytes,
+        });
+    }
+    stage.fleet.take_recent();
+    match scenario {
+        Scenario::Kill | Scenario::TwinReads => kill(stage, goals).await?,
+        Scenario::Pause => pause(stage, goals).await?,
+        Scenario::ColdStart => cold_start(stage, goals).await?,
+        Scenario::RollingRestart => rolling_restart(stage, goals).await?,
+        Scenario::Move => move_hub(stage, goals).await?,
+        Scenario::DeletedPolicy => delete_policy(stage, goals).await?,
+        Scenario::ExpiredTokens => expire_tokens(stage, goals).await?,
+        Scenario::MessageRush | Scenario::ConnectRush => bail!("a rush is no failure"),
+    }
+    sleep(stage.options.phase(10, 2)).await;
+    stage.drain().await?;
+
+    let counts = stage.fleet.take_recent();
+    if !counts.waits.is_empty() {
+        let goal = match scenario {
+            Scenario::Pause => PAUSE_WAIT_GOAL_SECONDS,
+            _ => WAIT_GOAL_SECONDS,
+        };
+        let figure = format!("bystanders wait {}", counts.describe_waits());
+        goals.check(
+            counts.wait_quantile(1.0) <= goal,
+            &figure,
+            &format!("{goal} s at most"),
+        );
+    }
+    check_nodes(stage, &before, goals);
+    Ok(())
+}
+
+fn check_nodes(stage: &Stage<'_>, before: &[Before], goals: &mut Goals) {
+    let growth = before.iter().filter_map(|before| {
+        let process = stage.cluster.process(before.node)?;
+        // A node that takes a hub over has reason to grow.
+        let is_survivor = process.0 == before.process.0 && stage.options.scenario != Scenario::Move;
+        let peak = process.peak().ok().filter(|_| is_survivor)?;
+        Some(peak as f64 / before.resident as f64)
+    });
+    if let Some(growth) = growth.reduce(f64::max) {
+        let figure = format!("a survivor's memory peaks at {growth:.2} times what it was");
+        goals.check(
+            growth < MEMORY_GOAL,
+            &figure,
+            &format!("below {MEMORY_GOAL}"),
+        );
+    }
+    let logged = |before: &Before| {
+        stage
+            .cluster
+            .log_bytes(before.node)
+            .saturating_sub(before.log_bytes)
+    };
+    let megabytes = before.iter().map(logged).max().unwrap_or(0) as f64 / 1e6;
+    let figure = format!("the longest log grows by {megabytes:.2} MB");
+    goals.check(
+        megabytes < LOG_GOAL_MB,
+        &figure,
+        &format!("below {LOG_GOAL_MB} MB"),
+    );
+}
+
+/// Tells the workers whose connections may end from now on.
+async fn announce(stage: &Stage<'_>, affected: Affected) -> anyhow::Result<()> {
+    let order = stage.fleet.order(|orders| {
+        orders.disturbance += 1;
+        orders.affected = affected;
+    });
+    order.await
+}
+
+async fn avoid(stage: &Stage<'_>, node: Option<usize>) -> anyhow::Result<()> {
+    stage.fleet.order(|orders| orders.avoided = node).await
+}
+
+/// Waits until the affected devices have lost their connections and all are attached again.
+async fn check_return(
+    stage: &Stage<'_>,
+    event: &str,
+    at: Instant,
+    goals: &mut Goals,
+) -> anyhow::Result<()> {
+    let all = stage.options.devices;
+    let is_back = |gauges: Gauges| gauges.affected == 0 && gauges.attached == all;
+    let are_back = stage.fleet.until(RETURN_TIMEOUT, is_back).await?;
+    let (took, gauges) = (at.elapsed(), stage.fleet.gauges());
+    let who = match are_back {
+        true => "all are back".to_owned(),
+        false => format!(
+            "{} are away and {} were never cut off",
+            all - gauges.attached,
+            gauges.affected
+        ),
+    };
+    let figure = format!("{who} {:.1} s after {event}", took.as_secs_f64());
+    goals.check(
+        are_back && took <= RETURN_GOAL,
+        &figure,
+        &format!("all within {RETURN_GOAL:?}"),
+    );
+    Ok(())
+}
+
+/// Waits until the sessions of a node that went away `at` have been cleaned up, which is part of the cost.
+async fn await_cleanup(stage: &Stage<'_>, at: Instant) {
+    sleep(stage.options.phase(15, 12).saturating_sub(at.elapsed())).await;
+}
+
+async fn kill(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let node = stage.cluster.nodes().end - 1;
+    announce(stage, Affected::Node(node)).await?;
+    stage.cluster.signal(node, Signal::KILL)?;
+    let killed = Instant::now();
+    avoid(stage, Some(node)).await?;
+    check_return(stage, "the kill", killed, goals).await?;
+    await_cleanup(stage, killed).await;
+    Ok(())
+}
+
+async fn pause(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let node = stage.cluster.nodes().end - 1;
+    announce(stage, Affected::Node(node)).await?;
+    let (paused, at) = (stage.cluster.pause(node)?, Instant::now());
+    sleep(PAUSE_DETECTION).await;
+    avoid(stage, Some(node)).await?;
+    check_return(stage, "the pause", at, goals).await?;
+    await_cleanup(stage, at).await;
+    drop(paused);
+    stage.cluster.until_ready(node).await
+}
+
+async fn cold_start(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    announce(stage, Affected::All).await?;
+    for node in stage.cluster.nodes() {
+        stage.cluster.signal(node, Signal::KILL)?;
+    }
+    sleep(OUTAGE).await;
+    let started = Instant::now();
+    for node in stage.cluster.nodes() {
+        stage.cluster.start(node).await?;
+    }
+    check_return(stage, "the start", started, goals).await
+}
+
+async fn rolling_restart(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    for node in stage.cluster.nodes() {
+        announce(stage, Affected::Node(node)).await?;
+        stage.cluster.signal(node, Signal::TERM)?;
+        let stopped = Instant::now();
+        stage.cluster.start(node).await?;
+        stage.cluster.until_ready(node).await?;
+        let event = format!("node {} was told to stop", stage.cluster.id(node));
+        check_return(stage, &event, stopped, goals).await?;
+    }
+    Ok(())
+}
+
+async fn move_hub(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    announce(stage, Affected::Nobody).await?;
+    let (begin, end) = (Instant::now(), stage.cluster.nodes().end);
+    stage.cluster.move_hub(end - 3..end).await?;
+    println!(
+        "the hub has moved in {:.1} s",
+        begin.elapsed().as_secs_f64()
+    );
+    check_return(stage, "the move", Instant::now(), goals).await
+}
+
+async fn delete_policy(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    announce(stage, Affected::Temporary).await?;
+    let (begin, affected) = (Instant::now(), stage.fleet.gauges().affected);
+    let deleted = stage.cluster.command(&["policy", "delete", POLICY]).await;
+    let seconds = begin.elapsed().as_secs_f64();
+    let figure = match &deleted {
+        Ok(_) => format!("a policy with {affected} sessions is deleted in {seconds:.1} s"),
+        Err(error) => format!("{error:#}"),
+    };
+    goals.check(deleted.is_ok(), figure.trim(), "it succeeds");
+    check_return(stage, "the deletion began", begin, goals).await
+}
+
+async fn expire_tokens(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let Some(Temporary::ExpiresAt(expiry)) = stage.assignment.temporary else {
+        bail!("no token expires");
+    };
+    announce(stage, Affected::Temporary).await?;
+    let left = expiry.saturating_sub(now().0);
+    ensure!(
+        left > 0,
+        "the tokens have expired before the fleet was ready: raise --token-lifetime"
+    );
+    sleep(Duration::from_millis(left)).await;
+    let event = format!("the tokens of {} expired", stage.fleet.gauges().affected);
+    check_return(stage, &event, Instant::now(), goals).await
+}

@@ -1,0 +1,91 @@
+//! The command line of `roost-load fleet`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::RangedU64ValueParser;
+use clap::{Args, ValueEnum};
+
+const EXAMPLES: &str = "\
+Examples, each beside a running `roost dev`:
+  roost-load fleet --devices 300000
+  roost-load fleet --devices 30000 --over mqtt --scenario pause
+  roost-load fleet --devices 3000 --scenario connect-rush --quick
+
+It imports the devices d0, d1, … with a key that everybody knows, and kills, pauses and starts the cluster's nodes.
+All nodes run again at its end.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Fleet {
+    /// Folder of a running `roost dev` with at least three nodes.
+    #[arg(long, value_name = "DIR", default_value = "roost-data")]
+    pub(super) data: PathBuf,
+    /// Devices that are attached.
+    #[arg(long, default_value_t = 10_000, value_parser = within(1, 100_000_000))]
+    pub(super) devices: usize,
+    /// How the devices are attached.
+    #[arg(long, value_enum, default_value_t = Transport::Amqp)]
+    pub(super) over: Transport,
+    /// What happens to them.
+    #[arg(long, value_enum, default_value_t = Scenario::Kill)]
+    pub(super) scenario: Scenario,
+    /// Messages a second of all devices together, which send in turn.
+    #[arg(long, default_value_t = 2_000, value_parser = within(1, 10_000_000))]
+    pub(super) rate: usize,
+    /// Bytes of a message.
+    #[arg(long, default_value_t = 256, value_parser = within(1, 60_000))]
+    pub(super) size: usize,
+    /// Client processes [default: one for all gateways, or for each 10,000 sockets]
+    #[arg(long, value_parser = within(1, 1_000))]
+    pub(super) processes: Option<usize>,
+    /// Seconds from the first connect until the tokens of `expired-tokens` expire [default: by the size of the fleet]
+    #[arg(long, value_name = "SECONDS")]
+    pub(super) token_lifetime: Option<u64>,
+    /// Shorten all waits. The memory of a device is then measured before it has settled.
+    #[arg(long)]
+    pub(super) quick: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Transport {
+    /// Gateways of 1,000 devices, each with one AMQP connection over TLS.
+    Amqp,
+    /// A socket with MQTT over TLS for each device.
+    Mqtt,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Scenario {
+    /// The last node is killed, and its devices dial the others.
+    Kill,
+    /// The last node is paused; its devices dial the others after 5 s, and it goes on when they are back.
+    Pause,
+    /// All nodes are killed, and start again while the fleet dials them.
+    ColdStart,
+    /// One node after the other is stopped and started.
+    RollingRestart,
+    /// The hub moves from the first three nodes to the last three; needs at least four.
+    Move,
+    /// The policy with which nine in ten connections were made is deleted.
+    DeletedPolicy,
+    /// The tokens of nine in ten connections expire in the same second.
+    ExpiredTokens,
+    /// As `kill`, and each device reads its twin whenever it has connected.
+    TwinReads,
+    /// The fleet offers three times as many messages as the hub stores at its peak.
+    MessageRush,
+    /// Further devices offer three times as many MQTT connects as the hub completes at its peak.
+    ConnectRush,
+}
+
+impl Fleet {
+    /// The length of a phase: `full` seconds, or `quick` ones.
+    pub(super) fn phase(&self, full: u64, quick: u64) -> Duration {
+        Duration::from_secs(if self.quick { quick } else { full })
+    }
+}
+
+fn within(least: u64, most: u64) -> RangedU64ValueParser<usize> {
+    RangedU64ValueParser::new().range(least..=most)
+}

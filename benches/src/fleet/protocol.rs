@@ -1,0 +1,192 @@
+//! What the scenario and its workers tell each other.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Both keys of every device.
+pub(super) const KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
+/// Devices of one gateway.
+pub(super) const GATEWAY_SIZE: usize = 1_000;
+/// Reasons that are told apart.
+const MAX_REASONS: usize = 32;
+
+/// The first line that a worker reads.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Assignment {
+    pub(super) folder: PathBuf,
+    pub(super) role: Role,
+    /// The numbers of its devices.
+    pub(super) devices: Range<usize>,
+    pub(super) message_size: usize,
+    pub(super) reads_twins: bool,
+    /// The credential of nine in ten connections until the first disturbance.
+    pub(super) temporary: Option<Temporary>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Role {
+    Gateways,
+    Sockets,
+    /// Devices that connect over MQTT and leave at once. Their load is counted in connects.
+    Visitors,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Temporary {
+    /// The connection string of a policy that will be deleted.
+    Policy(String),
+    /// Tokens expire at this time, in milliseconds since 1970.
+    ExpiresAt(u64),
+}
+
+/// Each further line that a worker reads.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Orders {
+    /// Counts the orders.
+    pub(super) sequence: u64,
+    pub(super) load: Load,
+    /// Counts the disturbances.
+    pub(super) disturbance: u32,
+    pub(super) affected: Affected,
+    /// The index of a node that devices leave and do not dial.
+    pub(super) avoided: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) enum Load {
+    #[default]
+    None,
+    /// So many a second, whatever the hub does.
+    Rate(f64),
+    /// So many are unanswered at any time.
+    InFlight(usize),
+}
+
+/// The connections that a disturbance may end. All others that were there before it are bystanders.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) enum Affected {
+    #[default]
+    Nobody,
+    /// Those at the node with this index.
+    Node(usize),
+    /// Those with the temporary credential.
+    Temporary,
+    All,
+}
+
+/// Each line that a worker writes.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Report {
+    pub(super) gauges: Gauges,
+    /// Since the last report.
+    pub(super) counts: Counts,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Gauges {
+    /// The orders that are in force.
+    pub(super) sequence: u64,
+    pub(super) attached: usize,
+    /// Attached devices whose connection the disturbance is about to end.
+    pub(super) affected: usize,
+    /// Messages or connects without an answer.
+    pub(super) in_flight: usize,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Counts {
+    pub(super) acknowledged: u64,
+    pub(super) refused: u64,
+    /// Offered while the device was away, or its window was full.
+    pub(super) unsent: u64,
+    /// Devices that lost their connection or link, although the disturbance was not about them.
+    pub(super) thrown_out: u64,
+    /// How often bystanders waited so many microseconds for an answer, to three digits.
+    pub(super) waits: BTreeMap<u64, u64>,
+    /// Why connections and links ended or were refused.
+    pub(super) reasons: BTreeMap<String, u64>,
+}
+
+pub(super) fn device_name(number: usize) -> String {
+    format!("d{number}")
+}
+
+impl Counts {
+    pub(super) fn record_wait(&mut self, wait: Duration) {
+        let micros = wait.as_micros() as u64;
+        let step = 10_u64.pow(micros.max(1).ilog10().saturating_sub(2));
+        *self.waits.entry(micros.next_multiple_of(step)).or_default() += 1;
+    }
+
+    /// Counts a reason. Words that name a device or a tracking id are left out.
+    pub(super) fn record_reason(&mut self, reason: &str) {
+        let is_general = |word: &&str| word.len() < 2 || !word.contains(char::is_numeric);
+        let words: Vec<&str> = reason.split(' ').filter(is_general).take(24).collect();
+        self.add_reason(&words.join(" "), 1);
+    }
+
+    fn add_reason(&mut self, reason: &str, count: u64) {
+        let has_room = self.reasons.len() < MAX_REASONS || self.reasons.contains_key(reason);
+        let reason = if has_room { reason } else { "other reasons" };
+        *self.reasons.entry(reason.to_owned()).or_default() += count;
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        self.acknowledged += other.acknowledged;
+        self.refused += other.refused;
+        self.unsent += other.unsent;
+        self.thrown_out += other.thrown_out;
+        for (wait, count) in &other.waits {
+            *self.waits.entry(*wait).or_default() += count;
+        }
+        for (reason, count) in &other.reasons {
+            self.add_reason(reason, *count);
+        }
+    }
+
+    /// The wait that this share of the waits does not exceed, in seconds; 0 without any.
+    pub(super) fn wait_quantile(&self, share: f64) -> f64 {
+        let rank = (self.waits.values().sum::<u64>() as f64 * share).ceil() as u64;
+        let mut seen = 0;
+        let found = self.waits.iter().find(|(_, count)| {
+            seen += **count;
+            seen >= rank
+        });
+        found.map_or(0.0, |(micros, _)| *micros as f64 / 1e6)
+    }
+
+    pub(super) fn describe_waits(&self) -> String {
+        let [p50, p99, longest] = [0.5, 0.99, 1.0].map(|share| self.wait_quantile(share));
+        format!("p50 {p50:.3} s, p99 {p99:.3} s, longest {longest:.3} s")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waits_of_several_workers_are_merged_and_never_rounded_down() {
+        let (mut one, mut other) = (Counts::default(), Counts::default());
+        (0..99).for_each(|_| one.record_wait(Duration::from_millis(5)));
+        other.record_wait(Duration::from_micros(2_000_001));
+        let line = serde_json::to_string(&other).unwrap();
+        one.add(&serde_json::from_str(&line).unwrap());
+        assert_eq!(
+            [0.5, 0.99, 1.0].map(|share| one.wait_quantile(share)),
+            [0.005, 0.005, 2.01]
+        );
+    }
+
+    #[test]
+    fn reasons_that_differ_in_the_device_are_one() {
+        let mut counts = Counts::default();
+        counts.record_reason("d17 is refused with code 3");
+        counts.record_reason("d18 is refused with code 3");
+        assert_eq!(counts.reasons["is refused with code 3"], 2);
+    }
+}

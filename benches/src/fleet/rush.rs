@@ -1,0 +1,137 @@
+//! The scenarios in which the hub is offered three times its peak.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use tokio::time::sleep;
+
+use super::goals::Goals;
+use super::options::Scenario;
+use super::protocol::{Assignment, Counts, Load, Role};
+use super::stage::{Stage, VISITORS, print_reasons};
+use super::workers::Workers;
+
+/// The rush offers so many times the peak.
+const OVERLOAD: f64 = 3.0;
+/// The part of its peak that the hub should complete meanwhile.
+const COMPLETION_GOAL: f64 = 0.8;
+/// Unanswered messages and connects with which the peak is measured.
+const PEAK_MESSAGES: usize = 8_000;
+const PEAK_CONNECTS: usize = 200;
+const WARM_UP: Duration = Duration::from_secs(1);
+/// The time after which the hub should be as before.
+const RECOVERY: Duration = Duration::from_secs(10);
+
+/// Measures the peak, offers three times as much, and checks the goals. `usual` was counted at the usual rate.
+pub(super) async fn run(
+    stage: &Stage<'_>,
+    usual: &Counts,
+    goals: &mut Goals,
+) -> anyhow::Result<()> {
+    let before = stage.cluster.leadership().await?;
+    if stage.options.scenario == Scenario::ConnectRush {
+        let first = stage.options.devices;
+        let assignment = Assignment {
+            role: Role::Visitors,
+            devices: first..first + VISITORS,
+            ..stage.assignment.clone()
+        };
+        let visitors = Workers::start(&assignment, 1).await?;
+        let rate = measure_peak(stage, &visitors, "connects", PEAK_CONNECTS).await?;
+        stage.fleet.take_recent();
+        overload(stage, &visitors, "connects", rate, goals).await?;
+        println!(
+            "attached devices wait meanwhile: {}",
+            stage.fleet.take_recent().describe_waits()
+        );
+        visitors.offer(Load::None).await?;
+        sleep(RECOVERY).await;
+        print_reasons(&visitors.total());
+    } else {
+        let rate = measure_peak(stage, &stage.fleet, "messages", PEAK_MESSAGES).await?;
+        overload(stage, &stage.fleet, "messages", rate, goals).await?;
+        stage.fleet.offer(stage.usual_rate()).await?;
+        sleep(RECOVERY).await;
+    }
+    check_recovery(stage, usual, goals).await;
+    stage.drain().await?;
+
+    let after = stage.cluster.leadership().await?;
+    let elections = after.1.saturating_sub(before.1) + u64::from(after.0 != before.0);
+    goals.check(elections == 0, &format!("{elections} elections"), "none");
+    Ok(())
+}
+
+/// Operations a second with so many in flight.
+async fn measure_peak(
+    stage: &Stage<'_>,
+    workers: &Workers,
+    what: &str,
+    in_flight: usize,
+) -> anyhow::Result<f64> {
+    workers.offer(Load::InFlight(in_flight)).await?;
+    sleep(WARM_UP).await;
+    let (duration, cpu) = (stage.options.phase(10, 3), stage.cluster.cpu_times());
+    let counts = workers.count_for(duration).await;
+    ensure!(
+        counts.acknowledged > 0,
+        "the hub completes no {what}: {:#?}",
+        counts.reasons
+    );
+    let completed = counts.acknowledged as f64;
+    let rate = completed / duration.as_secs_f64();
+    let micros = stage.cluster.cpu_since(&cpu).as_secs_f64() * 1e6 / completed;
+    println!(
+        "peak: {rate:.0} {what}/s with {in_flight} in flight; CPU for each: nodes {micros:.0} µs"
+    );
+    Ok(rate)
+}
+
+async fn overload(
+    stage: &Stage<'_>,
+    workers: &Workers,
+    what: &str,
+    peak: f64,
+    goals: &mut Goals,
+) -> anyhow::Result<()> {
+    workers.offer(Load::Rate(OVERLOAD * peak)).await?;
+    let duration = stage.options.phase(60, 6);
+    let counts = workers.count_for(duration).await;
+    let per_second = |count: u64| count as f64 / duration.as_secs_f64();
+    let rate = per_second(counts.acknowledged);
+    println!(
+        "rush: {:.0} {what}/s offered, {:.0} refused or given up, {:.0} held back by full windows; {}",
+        OVERLOAD * peak,
+        per_second(counts.refused),
+        per_second(counts.unsent),
+        counts.describe_waits(),
+    );
+    let figure = format!(
+        "{rate:.0} {what}/s are completed in the rush, {:.0} % of the peak",
+        100.0 * rate / peak
+    );
+    goals.check(
+        rate >= COMPLETION_GOAL * peak,
+        &figure,
+        &format!("{:.0} %", 100.0 * COMPLETION_GOAL),
+    );
+    Ok(())
+}
+
+/// "As before" leaves room for the noise of a shared machine: nine tenths of the rate, and three times the p99 or
+/// 100 ms.
+async fn check_recovery(stage: &Stage<'_>, usual: &Counts, goals: &mut Goals) {
+    let duration = stage.options.phase(5, 2);
+    let counts = stage.fleet.count_for(duration).await;
+    let rate = counts.acknowledged as f64 / duration.as_secs_f64();
+    let (p99, limit) = (
+        counts.wait_quantile(0.99),
+        (3.0 * usual.wait_quantile(0.99)).max(0.1),
+    );
+    let least = 0.9 * stage.options.rate as f64;
+    goals.check(
+        rate >= least && p99 <= limit,
+        &format!("{RECOVERY:?} after the rush: {rate:.0} messages/s, p99 {p99:.3} s"),
+        &format!("as before, at least {least:.0}/s and at most {limit:.3} s"),
+    );
+}

@@ -1,0 +1,259 @@
+//! What all scenarios share: the fleet attaches, sends at its usual rate, and is accounted for in the end.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use roost_chaos::harness::from_now;
+use tokio::time::sleep;
+
+use super::cluster::Cluster;
+use super::goals::Goals;
+use super::options::{Fleet, Scenario, Transport};
+use super::protocol::{Assignment, Counts, Gauges, Load, Role, Temporary};
+use super::workers::Workers;
+
+/// The policy that `deleted-policy` deletes.
+pub(super) const POLICY: &str = "load-fleet";
+/// Devices beside the fleet that `connect-rush` connects with.
+pub(super) const VISITORS: usize = 10_000;
+
+const SOCKETS_PER_PROCESS: usize = 10_000;
+/// Attaching is given up when no further device attaches for so long.
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that the last messages get for their answers.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
+const TIMELINE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// An attached fleet.
+#[derive(Debug)]
+pub(super) struct Stage<'a> {
+    pub(super) options: &'a Fleet,
+    pub(super) cluster: Cluster,
+    pub(super) fleet: Workers,
+    pub(super) assignment: Assignment,
+    events_before: u64,
+}
+
+impl<'a> Stage<'a> {
+    /// Imports and attaches the devices, and prints what that costs.
+    pub(super) async fn attach(options: &'a Fleet) -> anyhow::Result<Self> {
+        let cluster = Cluster::open(&options.data)?;
+        prepare(options, &cluster).await?;
+        let (role, processes) = match options.over {
+            Transport::Amqp => (Role::Gateways, 1),
+            Transport::Mqtt => (Role::Sockets, options.devices.div_ceil(SOCKETS_PER_PROCESS)),
+        };
+        let events_before = cluster.events().await?;
+        let assignment = Assignment {
+            folder: options.data.clone(),
+            role,
+            devices: 0..options.devices,
+            message_size: options.size,
+            reads_twins: options.scenario == Scenario::TwinReads,
+            temporary: temporary(options, &cluster).await?,
+        };
+        let (empty, cpu) = (cluster.memory().iter().sum::<u64>(), cluster.cpu_times());
+        let fleet = Workers::start(&assignment, options.processes.unwrap_or(processes)).await?;
+        let stage = Self {
+            options,
+            cluster,
+            fleet,
+            assignment,
+            events_before,
+        };
+        let (seconds, devices) = (
+            stage.until_attached().await?.as_secs_f64(),
+            options.devices as f64,
+        );
+        println!(
+            "{devices} devices attached in {seconds:.1} s ({:.0}/s); CPU for a connect: nodes {:.0} µs, client {:.0} µs",
+            devices / seconds,
+            micros(stage.cluster.cpu_since(&cpu)) / devices,
+            micros(stage.fleet.cpu_time()) / devices,
+        );
+
+        sleep(options.phase(25, 0)).await;
+        let (cpu, idle) = (stage.cluster.cpu_times(), options.phase(5, 1));
+        sleep(idle).await;
+        let memory = stage.cluster.memory();
+        println!(
+            "idle: nodes {:?} MiB, {:.1} KiB a device, {:.0} % of a core",
+            mebibytes(&memory),
+            memory.iter().sum::<u64>().saturating_sub(empty) as f64 / 1024.0 / devices,
+            100.0 * stage.cluster.cpu_since(&cpu).div_duration_f64(idle),
+        );
+        Ok(stage)
+    }
+
+    async fn until_attached(&self) -> anyhow::Result<Duration> {
+        let (begin, all) = (Instant::now(), self.options.devices);
+        loop {
+            let attached = self.fleet.gauges().attached;
+            if attached == all {
+                return Ok(begin.elapsed());
+            }
+            let has_grown = |gauges: Gauges| gauges.attached > attached;
+            ensure!(
+                self.fleet.until(ATTACH_TIMEOUT, has_grown).await?,
+                "only {attached} of {all} devices attach: {:#?}",
+                self.fleet.total().reasons
+            );
+        }
+    }
+
+    pub(super) fn usual_rate(&self) -> Load {
+        Load::Rate(self.options.rate as f64)
+    }
+
+    /// Begins to send at the usual rate, and measures that for a while.
+    pub(super) async fn usual_load(&self) -> anyhow::Result<Counts> {
+        self.fleet.offer(self.usual_rate()).await?;
+        let (nodes, client) = (self.cluster.cpu_times(), self.fleet.cpu_time());
+        let counts = self.fleet.count_for(self.options.phase(10, 3)).await;
+        let messages = counts.acknowledged.max(1) as f64;
+        println!(
+            "at {} messages/s: {}; CPU for a message: nodes {:.0} µs, client {:.0} µs",
+            self.options.rate,
+            counts.describe_waits(),
+            micros(self.cluster.cpu_since(&nodes)) / messages,
+            micros(self.fleet.cpu_time().saturating_sub(client)) / messages,
+        );
+        Ok(counts)
+    }
+
+    /// Prints a line every few seconds, for as long as it is polled.
+    pub(super) async fn print_timeline(&self) -> Infallible {
+        let begin = Instant::now();
+        loop {
+            let acknowledged = self.fleet.total().acknowledged;
+            let (nodes, client) = (self.cluster.cpu_times(), self.fleet.cpu_time());
+            sleep(TIMELINE_INTERVAL).await;
+            let total = self.fleet.total();
+            let cores = |time: Duration| time.div_duration_f64(TIMELINE_INTERVAL);
+            println!(
+                "  {:4} s: {} attached, {} acknowledged/s, {} thrown out; cores: nodes {:.2}, client {:.2}; {:?} MiB",
+                begin.elapsed().as_secs(),
+                self.fleet.gauges().attached,
+                (total.acknowledged - acknowledged) / TIMELINE_INTERVAL.as_secs(),
+                total.thrown_out,
+                cores(self.cluster.cpu_since(&nodes)),
+                cores(self.fleet.cpu_time().saturating_sub(client)),
+                mebibytes(&self.cluster.memory()),
+            );
+        }
+    }
+
+    /// Ends the load, and waits for the last answers.
+    pub(super) async fn drain(&self) -> anyhow::Result<()> {
+        self.fleet.offer(Load::None).await?;
+        self.fleet
+            .until(DRAIN_TIMEOUT, |gauges| gauges.in_flight == 0)
+            .await
+            .map(drop)
+    }
+
+    /// Checks the goals that all scenarios have, and starts the nodes that do not run.
+    pub(super) async fn finish(self, goals: &mut Goals) -> anyhow::Result<()> {
+        let (total, unanswered) = (self.fleet.total(), self.fleet.gauges().in_flight);
+        drop(self.fleet);
+        print_reasons(&total);
+        let Counts {
+            acknowledged,
+            refused,
+            unsent,
+            thrown_out,
+            ..
+        } = total;
+        println!("messages: {acknowledged} acknowledged, {refused} refused, {unsent} not sent");
+        goals.check(
+            thrown_out == 0,
+            &format!("{thrown_out} bystanders thrown out"),
+            "none",
+        );
+        goals.check(
+            unanswered == 0,
+            &format!("{unanswered} messages without an answer in the end"),
+            "none",
+        );
+        for node in self.cluster.nodes() {
+            if self.cluster.process(node).is_none() {
+                self.cluster.start(node).await?;
+            }
+        }
+        for node in self.cluster.nodes() {
+            self.cluster.until_ready(node).await?;
+        }
+        let stored = self
+            .cluster
+            .events()
+            .await?
+            .saturating_sub(self.events_before);
+        goals.check(
+            stored >= acknowledged,
+            &format!("{stored} messages stored"),
+            "all that were acknowledged",
+        );
+        Ok(())
+    }
+}
+
+/// Refuses what cannot work on this cluster, and makes what the scenario needs before devices come.
+async fn prepare(options: &Fleet, cluster: &Cluster) -> anyhow::Result<()> {
+    let nodes = cluster.nodes().len();
+    if options.over == Transport::Mqtt {
+        let (needed, allowed) = (
+            options.devices.div_ceil(nodes - 1),
+            cluster.connections_allowed().await?,
+        );
+        ensure!(
+            needed <= allowed,
+            "without one node each other has {needed} sockets, and its limit of open files allows {allowed}: raise \
+             `ulimit -Hn` for `roost dev`, or give it more nodes"
+        );
+    }
+    if options.scenario == Scenario::Move {
+        ensure!(
+            nodes > 3,
+            "a move needs at least 4 nodes: `roost dev --nodes 6`"
+        );
+        cluster.move_hub(0..3).await?;
+    }
+    let visitors = if options.scenario == Scenario::ConnectRush {
+        VISITORS
+    } else {
+        0
+    };
+    cluster.import(options.devices + visitors).await
+}
+
+async fn temporary(options: &Fleet, cluster: &Cluster) -> anyhow::Result<Option<Temporary>> {
+    Ok(match options.scenario {
+        Scenario::DeletedPolicy => Some(Temporary::Policy(cluster.put_policy(POLICY).await?)),
+        Scenario::ExpiredTokens => {
+            // Half of what two cores attach in a second.
+            let attach_rate = match options.over {
+                Transport::Amqp => 5_000,
+                Transport::Mqtt => 400,
+            };
+            let estimate = options.phase(45, 8).as_secs() + options.devices as u64 / attach_rate;
+            let lifetime = Duration::from_secs(options.token_lifetime.unwrap_or(estimate));
+            Some(Temporary::ExpiresAt(from_now(lifetime).as_secs() * 1000))
+        }
+        _ => None,
+    })
+}
+
+pub(super) fn print_reasons(counts: &Counts) {
+    for (reason, count) in &counts.reasons {
+        println!("  {count} × {reason}");
+    }
+}
+
+fn micros(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e6
+}
+
+fn mebibytes(bytes: &[u64]) -> Vec<u64> {
+    bytes.iter().map(|bytes| bytes >> 20).collect()
+}

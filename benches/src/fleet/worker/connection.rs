@@ -1,0 +1,136 @@
+//! One connection of a slot, whatever its protocol: where it goes, its credential, and how it is counted.
+
+use std::time::Duration;
+
+use anyhow::bail;
+use roost_chaos::harness::from_now;
+use roost_model::{ConnectionString, ConnectionSubject, SymmetricKey, Timestamp};
+use tokio::sync::SemaphorePermit;
+
+use super::shared::{Offer, Shared, SlotState};
+use crate::fleet::protocol::Temporary;
+
+/// Longer than any run.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+/// One in so many connections never has the temporary credential.
+const BYSTANDER_SHARE: usize = 10;
+
+#[derive(Debug)]
+pub(super) struct Connection<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) slot: usize,
+    /// Held until the slot's devices have all attached once.
+    ramp: Option<SemaphorePermit<'a>>,
+}
+
+/// A policy's name and key.
+#[derive(Debug)]
+pub(super) struct Policy {
+    pub(super) name: String,
+    pub(super) key: SymmetricKey,
+}
+
+impl<'a> Connection<'a> {
+    /// The first attempts of all slots are spread over the nodes, and so are the later ones of each node's slots.
+    pub(super) fn new(
+        shared: &'a Shared,
+        slot: usize,
+        attempt: usize,
+        ramp: Option<SemaphorePermit<'a>>,
+    ) -> Self {
+        let (orders, number, count) = (shared.orders(), shared.number(slot), shared.nodes.len());
+        let nodes = Vec::from_iter((0..count).filter(|node| orders.avoided != Some(*node)));
+        let turn = match ramp.is_some() || attempt == 0 {
+            true => number,
+            false => number / count + attempt,
+        };
+        shared.states[slot].set(SlotState {
+            node: nodes[turn % nodes.len()],
+            has_temporary: shared.assignment.temporary.is_some()
+                && orders.disturbance == 0
+                && !number.is_multiple_of(BYSTANDER_SHARE),
+            disturbance: orders.disturbance,
+            ..SlotState::default()
+        });
+        Self { shared, slot, ramp }
+    }
+
+    fn state(&self) -> SlotState {
+        self.shared.states[self.slot].get()
+    }
+
+    pub(super) fn node(&self) -> usize {
+        self.state().node
+    }
+
+    pub(super) fn attached(&self) -> usize {
+        self.state().attached
+    }
+
+    pub(super) fn temporary(&self) -> Option<&'a Temporary> {
+        self.shared
+            .assignment
+            .temporary
+            .as_ref()
+            .filter(|_| self.state().has_temporary)
+    }
+
+    /// The policy that will be deleted, if this connection is to use it, else `device`.
+    pub(super) fn policy(&self) -> anyhow::Result<Policy> {
+        let text: ConnectionString = match self.temporary() {
+            Some(Temporary::Policy(text)) => text.parse()?,
+            _ => self.shared.policy.clone(),
+        };
+        let ConnectionSubject::Policy(name) = text.subject else {
+            bail!("the connection string is not a policy's");
+        };
+        Ok(Policy {
+            name,
+            key: text.key,
+        })
+    }
+
+    pub(super) fn token_expiry(&self) -> Timestamp {
+        match self.temporary() {
+            Some(Temporary::ExpiresAt(time)) => Timestamp(*time),
+            _ => from_now(TOKEN_LIFETIME),
+        }
+    }
+
+    pub(super) fn device_attached(&mut self) {
+        let mut state = self.state();
+        state.attached += 1;
+        self.shared.states[self.slot].set(state);
+        if state.attached == self.shared.devices(self.slot).len() {
+            self.ramp = None;
+        }
+    }
+
+    pub(super) fn devices_detached(&self, count: usize) {
+        let mut state = self.state();
+        state.attached -= count;
+        self.shared.states[self.slot].set(state);
+        if !self.shared.is_affected(state) {
+            self.shared.counts().thrown_out += count as u64;
+        }
+    }
+
+    /// Counts an answer. Its wait counts only at a bystander.
+    pub(super) fn answered(&self, offer: &Offer, is_accepted: bool) {
+        let (state, disturbance) = (self.state(), self.shared.orders().disturbance);
+        let is_older = disturbance == 0 || state.disturbance < disturbance;
+        let mut counts = self.shared.counts();
+        counts.acknowledged += u64::from(is_accepted);
+        counts.refused += u64::from(!is_accepted);
+        if is_older && !self.shared.is_affected(state) {
+            counts.record_wait(offer.since.elapsed());
+        }
+    }
+
+    /// Counts the end, and gives back the place in the ramp if it is still needed.
+    pub(super) fn end(self, reason: &str) -> Option<SemaphorePermit<'a>> {
+        self.devices_detached(self.attached());
+        self.shared.counts().record_reason(reason);
+        self.ramp
+    }
+}

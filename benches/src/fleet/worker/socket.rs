@@ -1,0 +1,128 @@
+//! Devices with an MQTT connection of their own.
+
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use roost_model::{Identity, encode_resource, sign};
+use roost_mqtt::azure;
+use roost_mqtt::client::{Client, ConnectOptions, QoS, Tls};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::connection::Connection;
+use super::shared::{Offer, Shared, SlotState};
+use crate::fleet::protocol::{Temporary, device_name};
+
+/// Unacknowledged messages of a device.
+const WINDOW: usize = 16;
+/// That of the C SDK.
+const KEEP_ALIVE_SECONDS: u16 = 240;
+/// How long a device waits for CONNACK, and for its twin.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a visitor waits for CONNACK.
+const VISIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Connects, and sends what is offered until the connection ends.
+pub(super) async fn serve(
+    connection: &mut Connection<'_>,
+    offers: &mut mpsc::Receiver<Offer>,
+) -> anyhow::Result<Infallible> {
+    let shared = connection.shared;
+    let (client, identity) = Box::pin(connect(connection, ANSWER_TIMEOUT)).await?;
+    if shared.assignment.reads_twins {
+        timeout(ANSWER_TIMEOUT, read_twin(&client))
+            .await
+            .context("no twin in time")??;
+    }
+    connection.device_attached();
+    let topic = azure::telemetry_topic(&identity, &[]);
+    let mut unanswered = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            Some(offer) = offers.recv(), if unanswered.len() < WINDOW => {
+                let ack = client.publish(&topic, &shared.payload, QoS::AtLeastOnce).await?;
+                unanswered.push(async move { ack.await.map(|()| offer) });
+            }
+            Some(offer) = unanswered.next() => connection.answered(&offer?, true),
+            ended = client.closed() => bail!("the connection has ended: {ended}"),
+        }
+    }
+}
+
+/// Connects and leaves whenever it is asked to.
+pub(super) async fn visit(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Receiver<Offer>) {
+    while let Some(offer) = offers.recv().await {
+        let connection = Connection::new(&shared, slot, 0, None);
+        let mark = |is_busy| shared.states[slot].update(|state| SlotState { is_busy, ..state });
+        mark(true);
+        let connected = Box::pin(connect(&connection, VISIT_TIMEOUT)).await;
+        connection.answered(&offer, connected.is_ok());
+        drop(offer);
+        match connected {
+            Ok((client, _)) => client.disconnect().await,
+            Err(error) => shared.counts().record_reason(&error.to_string()),
+        }
+        mark(false);
+    }
+}
+
+async fn connect(
+    connection: &Connection<'_>,
+    timeout: Duration,
+) -> anyhow::Result<(Client, Identity)> {
+    let shared = connection.shared;
+    let (name, host) = (
+        device_name(shared.number(connection.slot)),
+        &shared.policy.host,
+    );
+    let identity = Identity::device(name.parse()?);
+    let (resource, expiry) = (
+        encode_resource(host, &["devices", &name]),
+        connection.token_expiry(),
+    );
+    let token = match connection.temporary() {
+        Some(Temporary::Policy(_)) => {
+            let policy = connection.policy()?;
+            sign(&resource, &policy.key, expiry, Some(&policy.name))
+        }
+        _ => sign(&resource, &shared.device_key, expiry, None),
+    };
+    let address = shared.nodes[connection.node()].mqtt_address();
+    let options = ConnectOptions {
+        tls: Some(Tls {
+            config: shared.tls.clone(),
+            server_name: address.ip().into(),
+        }),
+        username: Some(azure::username(host.as_str(), &identity)),
+        password: Some(token),
+        clean_session: false,
+        keep_alive: KEEP_ALIVE_SECONDS,
+        window: WINDOW,
+        timeout,
+        ..ConnectOptions::new(address.to_string(), name)
+    };
+    Ok((Client::connect(options).await?, identity))
+}
+
+async fn read_twin(client: &Client) -> anyhow::Result<()> {
+    client
+        .subscribe(&[("$iothub/twin/res/#", QoS::AtMostOnce)])
+        .await?;
+    client
+        .publish("$iothub/twin/GET/?$rid=1", &[], QoS::AtMostOnce)
+        .await?
+        .await?;
+    let answer = client
+        .next_message()
+        .await
+        .context("the connection has ended before the twin came")?;
+    ensure!(
+        answer.topic.starts_with("$iothub/twin/res/200/"),
+        "the twin read is refused"
+    );
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! TLS over a socket that never blocks, for a task that reads and writes in one loop.
+
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::bail;
+use bytes::{Buf as _, BytesMut};
+use rustls::{ClientConfig, ClientConnection};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+
+/// Reads of the socket before other tasks have their turn.
+const READS_AT_ONCE: usize = 16;
+
+#[derive(Debug)]
+pub(super) struct TlsSocket {
+    socket: Nonblocking,
+    tls: ClientConnection,
+}
+
+#[derive(Debug)]
+struct Nonblocking(TcpStream);
+
+impl TlsSocket {
+    /// The handshake takes place in the first calls of `send` and `receive`.
+    pub(super) async fn connect(
+        address: SocketAddr,
+        config: Arc<ClientConfig>,
+    ) -> anyhow::Result<Self> {
+        let socket = TcpStream::connect(address).await?;
+        socket.set_nodelay(true)?;
+        Ok(Self {
+            socket: Nonblocking(socket),
+            tls: ClientConnection::new(config, address.ip().into())?,
+        })
+    }
+
+    /// Waits until there may be something to receive, or room for what could not be sent.
+    pub(super) async fn ready(&self) -> io::Result<()> {
+        let interest = match self.tls.wants_write() {
+            true => Interest::READABLE | Interest::WRITABLE,
+            false => Interest::READABLE,
+        };
+        self.socket.0.ready(interest).await.map(drop)
+    }
+
+    /// Takes from `output` what the socket has room for.
+    pub(super) fn send(&mut self, output: &mut BytesMut) -> io::Result<()> {
+        loop {
+            output.advance(self.tls.writer().write(&output[..])?);
+            if !self.tls.wants_write() {
+                return Ok(());
+            }
+            match self.tls.write_tls(&mut self.socket) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                written => written?,
+            };
+        }
+    }
+
+    /// Appends what has arrived to `input`. The end of the connection is reported once nothing came before it.
+    pub(super) fn receive(&mut self, input: &mut BytesMut) -> anyhow::Result<()> {
+        let before = input.len();
+        for _ in 0..READS_AT_ONCE {
+            match self.tls.read_tls(&mut self.socket) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Ok(0) if input.len() > before => break,
+                Ok(0) => bail!("the node has closed the connection"),
+                read => read?,
+            };
+            let (start, count) = (
+                input.len(),
+                self.tls.process_new_packets()?.plaintext_bytes_to_read(),
+            );
+            input.resize(start + count, 0);
+            self.tls.reader().read_exact(&mut input[start..])?;
+        }
+        Ok(())
+    }
+}
+
+impl Read for Nonblocking {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.try_read(buffer)
+    }
+}
+
+impl Write for Nonblocking {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.try_write(bytes)
+    }
+
+    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.0.try_write_vectored(slices)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
