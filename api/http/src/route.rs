@@ -17,6 +17,7 @@ mod consumer_group;
 mod device;
 mod device_queue;
 mod devicebound;
+mod digital_twin;
 mod event_page;
 mod event_stream;
 mod feedback;

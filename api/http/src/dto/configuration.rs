@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use roost_actors::client::{ConfigurationDraft, ConfigurationView};
-use roost_model::document::ConfigurationCounts;
+use roost_model::document::{ConfigurationCounts, ContentKind};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -34,24 +34,24 @@ pub(crate) struct ConfigurationRequest {
 /// One of these, with keys such as `properties.desired.interval`.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct ConfigurationContent {
+pub(crate) struct ConfigurationContent {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     device_content: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     module_content: Option<Box<RawValue>>,
-    /// IoT Edge deployments are refused.
+    /// An IoT Edge deployment: such keys for each module id.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     modules_content: Option<Box<RawValue>>,
 }
 
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
-struct ConfigurationMetrics {
+pub(crate) struct ConfigurationMetrics {
     #[serde(skip_deserializing)]
-    results: BTreeMap<String, u64>,
-    queries: Option<BTreeMap<String, String>>,
+    pub(crate) results: BTreeMap<String, u64>,
+    pub(crate) queries: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -66,11 +66,36 @@ pub(crate) struct ConfigurationDocument {
     created_time_utc: String,
     last_updated_time_utc: String,
     priority: i32,
-    /// `targetedCount` and `appliedCount`; Roost's own `refusedCount`, for twins that have no room.
-    system_metrics: ConfigurationMetrics,
+    /// `targetedCount` and `appliedCount`; Roost's own `refusedCount`, for twins that have no room. A deployment that
+    /// is read alone also has `reportedSuccessfulCount` and `reportedFailedCount`, at most ten seconds old.
+    pub(crate) system_metrics: ConfigurationMetrics,
     /// A result is the number of its query's rows, and at most ten seconds old. Lists have none.
     metrics: ConfigurationMetrics,
     pub(crate) etag: String,
+}
+
+impl ConfigurationContent {
+    /// The kind that is filled, with its JSON.
+    ///
+    /// Errors: ArgumentInvalid for more than one.
+    pub(crate) fn into_filled(self) -> Result<Option<(ContentKind, String)>, ApiError> {
+        let kinds = [
+            (ContentKind::Device, self.device_content),
+            (ContentKind::Module, self.module_content),
+            (ContentKind::Modules, self.modules_content),
+        ];
+        // The C# SDK sends the kinds that are not used as empty objects.
+        let mut filled = kinds.into_iter().filter_map(|(kind, raw)| {
+            let text = raw?.get().to_owned();
+            text.contains('"').then_some((kind, text))
+        });
+        match (filled.next(), filled.next()) {
+            (only, None) => Ok(only),
+            _ => Err(ApiError::invalid(
+                "content must have only one of deviceContent, moduleContent and modulesContent",
+            )),
+        }
+    }
 }
 
 impl ConfigurationRequest {
@@ -82,32 +107,7 @@ impl ConfigurationRequest {
         {
             return Err(ApiError::invalid("id must be the id in the path"));
         }
-        // The C# SDK sends the kinds that are not used as empty objects.
-        let filled = |raw: Option<Box<RawValue>>| {
-            let text = raw?.get().to_owned();
-            text.contains('"').then_some(text)
-        };
-        let content = self.content.unwrap_or_default();
-        let kinds = [
-            content.device_content,
-            content.module_content,
-            content.modules_content,
-        ];
-        let content = match kinds.map(filled) {
-            [None, None, None] => None,
-            [Some(content), None, None] => Some((false, content)),
-            [None, Some(content), None] => Some((true, content)),
-            [_, _, Some(_)] => {
-                return Err(ApiError::invalid(
-                    "modulesContent is not supported: the hub has no IoT Edge deployments",
-                ));
-            }
-            _ => {
-                return Err(ApiError::invalid(
-                    "content must have deviceContent or moduleContent, not both",
-                ));
-            }
-        };
+        let content = self.content.unwrap_or_default().into_filled()?;
         Ok(ConfigurationDraft {
             schema_version: self.schema_version,
             labels: self.labels.unwrap_or_default(),
@@ -138,12 +138,14 @@ impl ConfigurationDocument {
             ConfigurationContent::default(),
             RawValue::from_string(configuration.content).ok(),
         );
-        let select = if configuration.is_for_modules {
-            content.module_content = raw;
-            "SELECT deviceId, moduleId FROM devices.modules"
-        } else {
-            content.device_content = raw;
-            "SELECT deviceId FROM devices"
+        *match configuration.kind {
+            ContentKind::Device => &mut content.device_content,
+            ContentKind::Module => &mut content.module_content,
+            ContentKind::Modules => &mut content.modules_content,
+        } = raw;
+        let select = match configuration.kind {
+            ContentKind::Module => "SELECT deviceId, moduleId FROM devices.modules",
+            _ => "SELECT deviceId FROM devices",
         };
         let counts = counts
             .get(&configuration.instance)
@@ -167,9 +169,12 @@ impl ConfigurationDocument {
                 format!("{status} = 'Refused'"),
             ),
         ];
-        let queries = system.iter().map(|(name, _, condition)| {
+        let mut queries = BTreeMap::from_iter(system.iter().map(|(name, _, condition)| {
             ((*name).to_owned(), format!("{select} WHERE {condition}"))
-        });
+        }));
+        if configuration.kind == ContentKind::Modules {
+            queries.extend(reported_queries(&status));
+        }
         Self {
             id,
             schema_version: configuration
@@ -186,7 +191,7 @@ impl ConfigurationDocument {
                     .iter()
                     .map(|(name, count, _)| ((*name).to_owned(), *count))
                     .collect(),
-                queries: Some(queries.collect()),
+                queries: Some(queries),
             },
             metrics: ConfigurationMetrics {
                 results,
@@ -195,4 +200,16 @@ impl ConfigurationDocument {
             etag: etag.to_string(),
         }
     }
+}
+
+/// The system metrics of a deployment that count what the agents say of the desired properties that they have now.
+fn reported_queries(status: &str) -> [(String, String); 2] {
+    [("reportedSuccessfulCount", "="), ("reportedFailedCount", "!=")].map(|(name, comparison)| {
+        let query = format!(
+            "SELECT deviceId FROM devices.modules WHERE moduleId = '$edgeAgent' AND {status} = 'Applied' \
+             AND properties.desired.$version = properties.reported.lastDesiredVersion \
+             AND properties.reported.lastDesiredStatus.code {comparison} 200"
+        );
+        (name.to_owned(), query)
+    })
 }

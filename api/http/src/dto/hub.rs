@@ -1,7 +1,9 @@
 //! The schema of `/admin/hub`.
 
 use roost_model::Limits;
-use roost_model::document::{FileStoreSettings, JobSettings, TunnelSettings};
+use roost_model::document::{
+    FileStoreSettings, JobSettings, MqttSettings, ThrottleSettings, TunnelSettings,
+};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -21,7 +23,7 @@ pub(crate) struct HubSchema {
     /// Further names and addresses that clients may write instead.
     aliases: Option<Vec<String>>,
     /// The notifications that the hub adds to the event stream: `twinChangeEvents`, `deviceLifecycleEvents`,
-    /// `deviceConnectionStateEvents`, `deviceStreamEvents`.
+    /// `deviceConnectionStateEvents`, `deviceJobLifecycleEvents`, `deviceStreamEvents`, `digitalTwinChangeEvents`.
     events: Option<Vec<String>>,
     retention: Option<RetentionSchema>,
     #[schema(schema_with = section::<Limits>, required = false)]
@@ -32,6 +34,10 @@ pub(crate) struct HubSchema {
     jobs: (),
     #[schema(schema_with = section::<FileStoreSettings>, required = false)]
     files: (),
+    #[schema(schema_with = section::<ThrottleSettings>, required = false)]
+    throttle: (),
+    #[schema(schema_with = section::<MqttSettings>, required = false)]
+    mqtt: (),
 }
 
 /// How long events stay readable; what comes first counts.

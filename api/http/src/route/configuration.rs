@@ -58,8 +58,15 @@ pub(crate) async fn get(call: Call) -> Answer {
     for (name, query) in &view.configuration.metrics {
         results.insert(name.clone(), call.hub().configuration_metric(query).await?);
     }
-    let document =
+    let mut document =
         ConfigurationDocument::new(view, &call.hub().configuration_counts().await?, results);
+    let system = &mut document.system_metrics;
+    for (name, query) in system.queries.iter().flatten() {
+        if !system.results.contains_key(name) {
+            let count = call.hub().configuration_metric(query).await?;
+            system.results.insert(name.clone(), count);
+        }
+    }
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }
 

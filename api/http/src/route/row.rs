@@ -1,7 +1,7 @@
 //! A row of a table of routes, and the macro that writes a table.
 //!
 //! ```text
-//! PUT "/things/{id}" Owner => thing::put ["dryRun"] {own, audit("put thing")},
+//! PUT "/things/{id}" Owner => thing::put ["dryRun"] {own, audit("put thing"), throttle(Registry)},
 //! ```
 //!
 //! The brackets list the parameters of the query; the braces list methods of [`Options`]. Both may be left out.
@@ -9,6 +9,7 @@
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
 use roost_model::Permissions;
+use roost_model::throttle::OperationClass;
 
 use crate::call::Call;
 use crate::json::UnknownFields;
@@ -31,6 +32,7 @@ pub(crate) struct Options {
     is_own: bool,
     audit: Option<&'static str>,
     audit_update: Option<&'static str>,
+    class: Option<OperationClass>,
     has_provisioning_errors: bool,
 }
 
@@ -39,6 +41,7 @@ impl Options {
         is_own: false,
         audit: None,
         audit_update: None,
+        class: None,
         has_provisioning_errors: false,
     };
 
@@ -60,6 +63,12 @@ impl Options {
         self
     }
 
+    /// Every request counts against the hub's rate limit of this class.
+    pub(crate) const fn throttle(mut self, class: OperationClass) -> Self {
+        self.class = Some(class);
+        self
+    }
+
     /// Errors have the body of the provisioning service.
     pub(crate) const fn provisioning_errors(mut self) -> Self {
         self.has_provisioning_errors = true;
@@ -77,6 +86,10 @@ impl Route {
     pub(crate) fn audited_action(&self, is_update: bool) -> Option<&'static str> {
         let update = self.options.audit_update.filter(|_| is_update);
         update.or(self.options.audit)
+    }
+
+    pub(crate) fn class(&self) -> Option<OperationClass> {
+        self.options.class
     }
 
     pub(crate) fn has_provisioning_errors(&self) -> bool {
@@ -153,16 +166,26 @@ impl Access {
     }
 }
 
+/// The argument of an option: a text, or the name of an [`OperationClass`].
+macro_rules! argument {
+    ($text:literal) => {
+        $text
+    };
+    ($class:ident) => {
+        roost_model::throttle::OperationClass::$class
+    };
+}
+
 /// Defines the table `ROUTES`, and `Operations`, its part of the OpenAPI document.
 macro_rules! routes {
     ($($method:ident $template:literal $access:ident => $resource:ident::$handler:ident
-        $([$($query:literal)*])? $({$($option:ident $(($($value:expr),*))?),*})?,)*) => {
+        $([$($query:literal)*])? $({$($option:ident $(($value:tt))?),*})?,)*) => {
         pub(crate) static ROUTES: &[$crate::route::Route] = &[$($crate::route::Route {
             method: actix_web::http::Method::$method,
             template: $template,
             access: $crate::route::Access::$access,
             query: &[$($($query),*)?],
-            options: $crate::route::row::Options::NONE $($(.$option($($($value),*)?))*)?,
+            options: $crate::route::row::Options::NONE $($(.$option($($crate::route::row::argument!($value))?))*)?,
             handler: |call| Box::pin($resource::$handler(call)),
         },)*];
 
@@ -172,4 +195,4 @@ macro_rules! routes {
     };
 }
 
-pub(super) use routes;
+pub(super) use {argument, routes};

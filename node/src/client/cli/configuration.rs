@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::identity::IdentityArgs;
 use super::input;
-use super::job::{print_preview, text};
+use super::job::print_preview;
 use crate::client::service::{ServiceClient, TargetArgs};
-use crate::output::{Paint, Table, pretty_json, say, tell};
+use crate::output::{Paint, Table, pretty_json, say, tell, value_text};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -328,7 +328,7 @@ async fn list(common: &Common) -> anyhow::Result<()> {
             &counts["refusedCount"],
             &one["targetCondition"],
         ];
-        table.row(cells.map(text));
+        table.row(cells.map(value_text));
     }
     tell!("{table}");
     Ok(())
@@ -343,16 +343,16 @@ async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()>
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let mut table = Table::new(["path", "set by", "priority", "wins over", "note"]);
     for path in items(&found["paths"]) {
-        let losers = Vec::from_iter(items(&path["overridden"]).iter().map(text)).join(", ");
+        let losers = Vec::from_iter(items(&path["overridden"]).iter().map(value_text)).join(", ");
         let note = if path["isCurrent"] == true {
             ""
         } else {
             "the twin has another value"
         };
         table.row([
-            text(&path["path"]),
-            text(&path["configuration"]),
-            text(&path["priority"]),
+            value_text(&path["path"]),
+            value_text(&path["configuration"]),
+            value_text(&path["priority"]),
             losers,
             note.to_owned(),
         ]);
@@ -362,7 +362,7 @@ async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()>
         .iter()
         .filter(|one| one["status"] == "Refused")
     {
-        say!("the twin has no room for {}", text(&one["id"]));
+        say!("the twin has no room for {}", value_text(&one["id"]));
     }
     Ok(())
 }

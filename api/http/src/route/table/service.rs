@@ -3,40 +3,55 @@
 use crate::route::row::routes;
 use crate::route::{
     blob, bridge, bulk, checkpoint, command, configuration, connection, consumer_group, device,
-    device_queue, devicebound, event_page, event_stream, feedback, file_notification, file_upload,
-    job, job_link, keys, method, module, statistics, stream, telemetry, transfer_job, twin,
-    twin_query, web_socket,
+    device_queue, devicebound, digital_twin, event_page, event_stream, feedback, file_notification,
+    file_upload, job, job_link, keys, method, module, statistics, stream, telemetry, transfer_job,
+    twin, twin_query, web_socket,
 };
 
 routes! {
     GET    "/devices"                                  RegistryRead   => device::list
-        ["top"],
+        ["top"] {throttle(Registry)},
     POST   "/devices"                                  RegistryWrite  => bulk::post
-        {audit("bulk registry call")},
-    GET    "/devices/{id}"                             RegistryRead   => device::get,
+        {audit("bulk registry call"), throttle(Registry)},
+    GET    "/devices/{id}"                             RegistryRead   => device::get
+        {throttle(Registry)},
     PUT    "/devices/{id}"                             RegistryWrite  => device::put
-        {audit("create device"), audit_update("update device")},
+        {audit("create device"), audit_update("update device"), throttle(Registry)},
     DELETE "/devices/{id}"                             RegistryWrite  => device::delete
-        {audit("delete device")},
-    GET    "/devices/{id}/modules"                     ModulesRead    => module::list,
-    GET    "/devices/{id}/modules/{mid}"               ModulesRead    => module::get,
+        {audit("delete device"), throttle(Registry)},
+    GET    "/devices/{id}/modules"                     ModulesRead    => module::list
+        {throttle(Registry)},
+    GET    "/devices/{id}/modules/{mid}"               ModulesRead    => module::get
+        {throttle(Registry)},
     PUT    "/devices/{id}/modules/{mid}"               ModulesWrite   => module::put
-        {audit("create module"), audit_update("update module")},
+        {audit("create module"), audit_update("update module"), throttle(Registry)},
     DELETE "/devices/{id}/modules/{mid}"               ModulesWrite   => module::delete
-        {audit("delete module")},
-    GET    "/twins/{id}"                               ServiceConnect => twin::get_device,
-    PATCH  "/twins/{id}"                               ServiceConnect => twin::patch_device,
-    PUT    "/twins/{id}"                               ServiceConnect => twin::put_device,
-    GET    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::get_module,
-    PATCH  "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::patch_module,
-    PUT    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::put_module,
-    POST   "/twins/{id}/methods"                       ServiceConnect => method::invoke_device,
-    POST   "/twins/{id}/modules/{mid}/methods"         ServiceConnect => method::invoke_module,
+        {audit("delete module"), throttle(Registry)},
+    GET    "/twins/{id}"                               ServiceConnect => twin::get_device
+        {throttle(Twin)},
+    PATCH  "/twins/{id}"                               ServiceConnect => twin::patch_device
+        {throttle(Twin)},
+    PUT    "/twins/{id}"                               ServiceConnect => twin::put_device
+        {throttle(Twin)},
+    GET    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::get_module
+        {throttle(Twin)},
+    PATCH  "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::patch_module
+        {throttle(Twin)},
+    PUT    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::put_module
+        {throttle(Twin)},
+    POST   "/twins/{id}/methods"                       ServiceConnect => method::invoke_device
+        {throttle(Method)},
+    POST   "/twins/{id}/modules/{mid}/methods"         ServiceConnect => method::invoke_module
+        {throttle(Method)},
+    GET    "/digitaltwins/{id}"                        ServiceConnect => digital_twin::get
+        {throttle(Twin)},
+    PATCH  "/digitaltwins/{id}"                        ServiceConnect => digital_twin::patch
+        {throttle(Twin)},
     POST   "/digitaltwins/{id}/commands/{command}"     ServiceConnect => command::of_device
-        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"],
+        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {throttle(Method)},
     POST   "/digitaltwins/{id}/components/{component}/commands/{command}"
                                                        ServiceConnect => command::of_component
-        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"],
+        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {throttle(Method)},
     POST   "/twins/{id}/streams/{name}"                ServiceConnect => stream::request_device
         {audit("request device stream")},
     POST   "/twins/{id}/modules/{mid}/streams/{name}"  ServiceConnect => stream::request_module
@@ -46,10 +61,11 @@ routes! {
     GET    "/devices/{id}/modules/{mid}/connection"    RegistryRead   => connection::module
         {own},
     POST   "/devices/keys/regenerate"                  RegistryWrite  => keys::regenerate
-        {audit("regenerate device keys")},
+        {audit("regenerate device keys"), throttle(Registry)},
     GET    "/statistics/devices"                       RegistryRead   => statistics::devices,
     GET    "/statistics/service"                       RegistryRead   => statistics::service,
-    POST   "/devices/query"                            ServiceConnect => twin_query::post,
+    POST   "/devices/query"                            ServiceConnect => twin_query::post
+        {throttle(Query)},
     POST   "/devices/{id}/messages/events"             Device         => telemetry::post_device,
     POST   "/devices/{id}/modules/{mid}/messages/events"
                                                        Device         => telemetry::post_module,
@@ -60,7 +76,7 @@ routes! {
     POST   "/devices/{id}/messages/devicebound/{lock}/abandon"
                                                        Device         => devicebound::abandon,
     POST   "/devices/{id}/messages/devicebound"        ServiceConnect => devicebound::post
-        {own},
+        {own, throttle(Message)},
     DELETE "/devices/{id}/commands"                    ServiceConnect => device_queue::purge,
     GET    "/devices/{id}/messages/queue"              ServiceConnect => device_queue::list
         ["after" "max"] {own},
@@ -96,39 +112,44 @@ routes! {
     POST   "/messages/serviceBound/fileNotifications/{lock}/abandon"
                                                        ServiceConnect => file_notification::abandon,
     GET    "/jobs/v2/query"                            ServiceConnect => job::list
-        ["jobType" "jobStatus"],
-    GET    "/jobs/v2/{id}"                             ServiceConnect => job::get,
+        ["jobType" "jobStatus"] {throttle(Job)},
+    GET    "/jobs/v2/{id}"                             ServiceConnect => job::get
+        {throttle(Job)},
     PUT    "/jobs/v2/{id}"                             ServiceConnect => job::put
-        ["dryRun"] {audit("create job")},
+        ["dryRun"] {audit("create job"), throttle(Job)},
     POST   "/jobs/v2/{id}/cancel"                      ServiceConnect => job::cancel
-        {audit("cancel job")},
+        {audit("cancel job"), throttle(Job)},
     POST   "/jobs/v2/{id}/pause"                       ServiceConnect => job::pause
-        {own, audit("pause job")},
+        {own, audit("pause job"), throttle(Job)},
     POST   "/jobs/v2/{id}/resume"                      ServiceConnect => job::resume
-        {own, audit("resume job")},
+        {own, audit("resume job"), throttle(Job)},
     GET    "/devices/{id}/jobs/{jobId}/files/{path}"   Device         => job_link::device
         {own},
     GET    "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}"
                                                        Device         => job_link::module
         {own},
     POST   "/jobs/create"                              RegistryRead   => transfer_job::create
-        {audit("create import or export job")},
-    GET    "/jobs"                                     RegistryRead   => transfer_job::list,
-    GET    "/jobs/{id}"                                RegistryRead   => transfer_job::get,
+        {audit("create import or export job"), throttle(Job)},
+    GET    "/jobs"                                     RegistryRead   => transfer_job::list
+        {throttle(Job)},
+    GET    "/jobs/{id}"                                RegistryRead   => transfer_job::get
+        {throttle(Job)},
     DELETE "/jobs/{id}"                                RegistryWrite  => transfer_job::cancel
-        {audit("cancel job")},
+        {audit("cancel job"), throttle(Job)},
     GET    "/configurations"                           ServiceConnect => configuration::list
-        ["top"],
-    POST   "/configurations/testQueries"               ServiceConnect => configuration::test_queries,
-    GET    "/configurations/{id}"                      ServiceConnect => configuration::get,
+        ["top"] {throttle(Job)},
+    POST   "/configurations/testQueries"               ServiceConnect => configuration::test_queries
+        {throttle(Job)},
+    GET    "/configurations/{id}"                      ServiceConnect => configuration::get
+        {throttle(Job)},
     PUT    "/configurations/{id}"                      ServiceConnect => configuration::put
-        ["dryRun"] {audit("put configuration")},
+        ["dryRun"] {audit("put configuration"), throttle(Job)},
     DELETE "/configurations/{id}"                      ServiceConnect => configuration::delete
-        ["removeSettings"] {audit("delete configuration")},
+        ["removeSettings"] {audit("delete configuration"), throttle(Job)},
     GET    "/twins/{id}/configurations"                ServiceConnect => configuration::explain_device
-        {own},
+        {own, throttle(Job)},
     GET    "/twins/{id}/modules/{mid}/configurations"  ServiceConnect => configuration::explain_module
-        {own},
+        {own, throttle(Job)},
     GET    "/messages/events"                          ServiceConnect => event_stream::get
         {own},
     GET    "/messages/events/partitions/{p}"           ServiceConnect => event_page::get

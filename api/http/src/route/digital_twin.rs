@@ -1,0 +1,99 @@
+//! `/digitaltwins`: the Plug and Play view of a device's twin.
+
+use actix_web::HttpResponse;
+use actix_web::http::header;
+use actix_web::web::Bytes;
+use roost_actors::client::{TwinChange, TwinView};
+use roost_model::twin::SectionChange;
+use roost_model::{ErrorCode, Limits, Patch, Precondition, digital_twin};
+use serde_json::Value;
+
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::headers::if_match;
+use crate::offload;
+use crate::respond::{self, Answer};
+
+/// How often a patch is computed anew because another request has changed the twin meanwhile.
+const MAX_ATTEMPTS: usize = 32;
+
+/// Reads a device's digital twin.
+#[utoipa::path(get, path = "/digitaltwins/{id}", tag = "service", operation_id = "getDigitalTwin",
+    params(("id" = String, Path, description = "Device id, case-sensitive")),
+    responses(
+        (status = 200, body = serde_json::Value, headers(("ETag" = String))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let view = call.hub().twin(&call.device()?).await?;
+    let etag = view.etag().to_string();
+    let response = respond::long_document(size(&view), move || {
+        let model = view.record.model_id.as_deref().unwrap_or_default();
+        Ok(digital_twin::view(
+            &view.record.identity.device,
+            model,
+            &view.twin.view(),
+        ))
+    });
+    respond::with_tag(response.await?, &etag)
+}
+
+/// Writes desired properties with a JSON Patch: all of its operations in one version, or none.
+#[utoipa::path(patch, path = "/digitaltwins/{id}", tag = "service", operation_id = "updateDigitalTwin",
+    params(("id" = String, Path, description = "Device id, case-sensitive"),
+        ("If-Match" = Option<String>, Header,
+            description = "A tag: only if that is the twin's. Absent or `*`: in any case")),
+    request_body(content = Vec<serde_json::Value>,
+        description = "`add`, `replace` and `remove` on `/property`, `/component` and `/component/property`"),
+    responses(
+        (status = 202, headers(("ETag" = String), ("Location" = String))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 412, description = "Another version than the tag's", body = ErrorBody),
+        (status = 413, description = "The desired properties would be too large", body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn patch(mut call: Call) -> Answer {
+    let device = call.device()?;
+    let given = if_match(call.headers()).filter(|given| *given != Precondition::Any);
+    let operations: Value = call.json().await?;
+    for _ in 0..MAX_ATTEMPTS {
+        let view = call.hub().twin(&device).await?;
+        let read = Precondition::Matches(view.etag());
+        if given.is_some_and(|given| given != read) {
+            let text = format!(
+                "If-Match is not the tag of the digital twin, which is {}",
+                view.etag()
+            );
+            return Err(ApiError::new(ErrorCode::PreconditionFailed, text));
+        }
+        let (operations, limits) = (operations.clone(), call.edge().limits());
+        let change = offload::run(size(&view), move || change(&view, &operations, &limits)).await?;
+        match call.hub().update_twin(&device, change).await {
+            Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
+            changed => {
+                let location = (header::LOCATION, call.request.path());
+                let response = HttpResponse::Accepted().insert_header(location).finish();
+                return respond::with_tag(response, &changed?.etag().to_string());
+            }
+        }
+    }
+    let text = "other requests keep changing the twin, so the patch was not applied: try again";
+    Err(ApiError::new(ErrorCode::ServiceUnavailable, text))
+}
+
+/// The change that the operations ask of this version of the twin.
+fn change(view: &TwinView, operations: &Value, limits: &Limits) -> Result<TwinChange, ApiError> {
+    let desired = digital_twin::desired_patch(&view.twin.view(), operations);
+    let desired = desired.map_err(|error| ApiError::invalid(error.to_string()))?;
+    let desired =
+        Patch::new(desired, limits).map_err(|error| ApiError::invalid(error.to_string()))?;
+    Ok(TwinChange {
+        precondition: Precondition::Matches(view.etag()),
+        replace: false,
+        tags: None,
+        desired: Some(SectionChange::Merge(desired)),
+    })
+}
+
+fn size(view: &TwinView) -> usize {
+    view.twin.bytes().map_or(0, Bytes::len)
+}
