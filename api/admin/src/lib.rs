@@ -20,6 +20,8 @@ pub mod monitor;
 mod policy;
 pub mod provisioning;
 mod recovery;
+#[cfg(test)]
+mod released_tests;
 mod routing;
 mod routing_health;
 mod status;

@@ -75,6 +75,37 @@ async fn hubs_have_budgets_ceilings_and_names_of_their_own() {
     site.roost("hub set name=next.test --hub b.test");
     site.roost("hub alias remove next.test");
 
+    // A caller who removes the alias in its own connection string is told the way back.
+    site.roost("hub set aliases=old.test --hub c.test");
+    let key = site.hub("c.test").key;
+    let by_alias = format!(
+        "--connection-string {}",
+        key.replace("=c.test;", "=old.test;")
+    );
+    let kept = site.run(&format!("hub set aliases=old.test,new.test {by_alias}"), "");
+    assert!(kept.status.success() && kept.stderr.is_empty(), "{kept:?}");
+    let removed = site.run(&format!("hub set aliases=new.test {by_alias}"), "");
+    let warning = String::from_utf8_lossy(&removed.stderr);
+    assert!(removed.status.success(), "{removed:?}");
+    for part in ["old.test is no longer an alias", "HostName=c.test"] {
+        assert!(warning.contains(part), "{warning}");
+    }
+
+    site.roost("hub set mqtt.plaintext=true throttle.telemetry_per_second=900 --hub c.test");
+    site.roost("hub ceiling c.test throttle.telemetry_per_second=500");
+    let shown = site.roost("hub show --hub c.test");
+    let rows = Vec::from_iter(
+        shown
+            .lines()
+            .map(|line| Vec::from_iter(line.split_whitespace())),
+    );
+    for row in [
+        ["mqtt.plaintext", "true", "false"],
+        ["throttle.telemetry_per_second", "500", "0"],
+    ] {
+        assert!(rows.contains(&row.to_vec()), "{shown}");
+    }
+
     // A hub that is created again gives no event the number that an earlier one had.
     let mut ends = Vec::new();
     for _ in 0..2 {

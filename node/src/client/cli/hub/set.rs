@@ -47,7 +47,8 @@ impl SetArgs {
             say!("it is so already");
         }
         if let Some(name) = replacement_host(&now, client.host()) {
-            warn_of_lockout(client.host(), &one_line(name), target.is_development);
+            let uses_dev_key = target.is_development && self.target.connection_string.is_none();
+            warn_of_lockout(client.host(), &one_line(name), uses_dev_key);
         }
         Ok(())
     }
@@ -61,8 +62,8 @@ fn replacement_host<'a>(settings: &'a Settings, host: &HubName) -> Option<&'a st
     (!hosts.any(|known| host.matches(known))).then_some(name)
 }
 
-fn warn_of_lockout(host: &HubName, name: &str, is_development: bool) {
-    let way_back = match is_development {
+fn warn_of_lockout(host: &HubName, name: &str, uses_dev_key: bool) {
+    let way_back = match uses_dev_key {
         true => format!("Give --hub {name} from now on"),
         false => format!(
             "The keys stay valid: write HostName={name} instead, and give --via {host} if that name does not lead to a node"
