@@ -7,10 +7,10 @@ use roost_model::{CodecError, Level, Timestamp, codec};
 
 use crate::hub_events::HubEvents;
 use crate::op::{
-    self, AnnounceStream, AppendEvents, Attach, BuildIndex, CreateIdentity, DeleteCheckpoint,
-    DeleteIdentity, DeleteLane, Detach, FileCommand, JobCommand, PutIdentity, QueueCommand,
-    RegenerateKeys, Renew, ReportTwin, SaveLane, SaveLaneDeadLetters, SetCheckpoint, Subscribe,
-    TrimEvents, UpdateIdentity, UpdateTwin,
+    self, AnnounceStream, AppendEvents, Attach, BuildIndex, Connect, CreateIdentity,
+    DeleteCheckpoint, DeleteIdentity, DeleteLane, Detach, EntryCommand, FileCommand, JobCommand,
+    PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SaveLane, SaveLaneDeadLetters,
+    SetCheckpoint, SetLogin, Subscribe, TrimEvents, UpdateIdentity, UpdateTwin,
 };
 
 /// One entry's commands, and the moment at which the leader proposed them.
@@ -73,6 +73,12 @@ pub enum Command {
     AnnounceStream(Box<AnnounceStream>),
     /// Changes jobs, their targets, or the twins that configurations match.
     JobCommand(Box<JobCommand>),
+    /// Makes a connection the identity's session, and adds it to its history.
+    Connect(Box<Connect>),
+    /// Replaces the profile and the passwords of a plain MQTT device.
+    SetLogin(Box<SetLogin>),
+    /// Changes key-value entries.
+    EntryCommand(Box<EntryCommand>),
 }
 
 impl Envelope {
@@ -139,7 +145,10 @@ impl Command {
             Self::SaveLaneDeadLetters(_)
             | Self::FileCommand(_)
             | Self::AnnounceStream(_)
-            | Self::JobCommand(_) => Level::DOCUMENTS,
+            | Self::JobCommand(_)
+            | Self::Connect(_)
+            | Self::SetLogin(_)
+            | Self::EntryCommand(_) => Level::DOCUMENTS,
         }
     }
 
@@ -151,6 +160,8 @@ impl Command {
             + match self {
                 Self::AppendEvents(op) => op.records.len(),
                 Self::Attach(op) => op.will.as_ref().map_or(0, |will| will.0.size()),
+                Self::Connect(op) => op.attach.will.as_ref().map_or(0, |will| will.0.size()),
+                Self::EntryCommand(op) => op.size_hint(),
                 Self::UpdateTwin(op) => op.size_hint(),
                 Self::PutIdentity(op) => op.size_hint(),
                 Self::SaveLane(op) => op.size_hint(),
@@ -197,6 +208,9 @@ from_operation! {
     FileCommand in Box,
     AnnounceStream in Box,
     JobCommand in Box,
+    Connect in Box,
+    SetLogin in Box,
+    EntryCommand in Box,
 }
 
 macro_rules! from_queue_operation {

@@ -2,12 +2,14 @@
 
 mod announcements;
 mod configurations;
+mod entries;
 mod events;
 mod feedback;
 mod identities;
 mod indexes;
 mod jobs;
 pub(crate) mod queue;
+mod retained;
 mod twins;
 
 use std::sync::Arc;

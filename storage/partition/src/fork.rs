@@ -18,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
 use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
+use roost_model::plain::is_plain;
 use roost_model::{BatchHeader, DetachReason, ETag, PartitionId, SequenceNumber, Timestamp, Twin};
 
 use crate::error::PartitionError;
@@ -91,9 +92,10 @@ pub fn fork_in_term(
     least_term: u64,
 ) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
-    end_sessions(&rows, at)?;
+    let clients = end_sessions(&rows, at)?;
     raise_twin_versions(&rows, at)?;
     let mut row = PartitionRow::read(&rows, id)?;
+    row.modules = row.modules.saturating_sub(clients);
     let mut batch = Batch::default();
     let next = SequenceNumber(raise(row.next.get(), at));
     carry_lanes_over(&rows, &row, next, at, &mut batch)?;
@@ -153,20 +155,30 @@ pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
     twin.with_versions_raised(|version| raise_twin_version(version, at))
 }
 
-fn end_sessions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
+/// Returns the number of modules of plain MQTT clients, which are deleted with their sessions.
+fn end_sessions(rows: &Rows, at: Timestamp) -> Result<u64, PartitionError> {
+    let mut clients = 0;
     for session in rows.scan_from(SESSION, &[]) {
         let (tail, state) = session?;
         let key = rows.prefix.key(&tail);
         let mut batch = Batch::default();
         if let Some(record) = rows.get(IDENTITY, &tail)? {
             let mut record = table::identity::decode(&record)?;
-            table::session::decode(&state)?.record_end(&mut record, at, DetachReason::NodeLost);
-            batch.put(IDENTITY, &key, &table::identity::encode(&record));
+            let state = table::session::decode(&state)?;
+            state.record_end(&mut record, at, DetachReason::NodeLost);
+            if record.identity.is_module() && is_plain(state.protocol) {
+                [IDENTITY, TWIN]
+                    .into_iter()
+                    .for_each(|table| batch.delete(table, &key));
+                clients += 1;
+            } else {
+                batch.put(IDENTITY, &key, &table::identity::encode(&record));
+            }
         }
         batch.delete(SESSION, &key);
         rows.store.write(batch)?;
     }
-    Ok(())
+    Ok(clients)
 }
 
 /// Also of twins that have no row: the old cluster may have changed them.

@@ -37,6 +37,7 @@ mod export;
 mod file_rows;
 mod flusher;
 mod fork;
+mod history;
 mod hub_events;
 mod import;
 mod index;
@@ -80,16 +81,17 @@ pub use import::Import;
 pub use index::IndexPath;
 pub use op::{
     AddTargets, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
-    CatalogCommand, CommitFile, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters, DeleteFile,
-    DeleteIdentity, DeleteLane, Deleted, Detach, Detached, DirectShare, DropShare, EdgeKeys,
-    EnqueueMessage, Enqueued, ExpireUploads, FileCommand, FileOutcome, FinishUpload, Hold,
-    ImportedTwin, IndexStep, JobCommand, JobOutcome, JobRequest, LockFeedback,
-    LockFileNotification, LockMessages, Locked, MarkFileCopied, NewIdentity, NotificationLimits,
-    PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome, ReconcileTwins,
-    ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, ResubmitDeadLetter,
-    SaveLane, SaveLaneDeadLetters, SetCheckpoint, SettleFeedback, SettleFileNotification,
-    SettleMessage, StartUpload, StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept,
-    TargetStep, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
+    DeleteFile, DeleteIdentity, DeleteLane, Deleted, DeployModules, Detach, Detached, DirectShare,
+    DropShare, EdgeKeys, EnqueueMessage, Enqueued, EntryCommand, ExpireUploads, FileCommand,
+    FileOutcome, FinishUpload, Hold, ImportedTwin, IndexStep, JobCommand, JobOutcome, JobRequest,
+    LockFeedback, LockFileNotification, LockMessages, Locked, MarkFileCopied, NewIdentity,
+    NotificationLimits, PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome,
+    ReconcileTwins, ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin,
+    ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SetLogin, SettleFeedback,
+    SettleFileNotification, SettleMessage, StartUpload, StepAction, StepTargets, Subscribe,
+    Subscribed, SweepQueues, Swept, TargetStep, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity,
+    UpdateTwin, Updated, WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;

@@ -7,11 +7,13 @@ mod announce_stream;
 mod append_events;
 mod attach;
 mod build_index;
+mod connect;
 mod create_identity;
 mod delete_checkpoint;
 mod delete_identity;
 mod detach;
 mod edge;
+mod entries;
 mod file;
 mod imported_twin;
 mod job;
@@ -23,6 +25,7 @@ mod report_twin;
 mod save_lane;
 mod scopes;
 mod set_checkpoint;
+mod set_login;
 mod subscribe;
 mod trim_events;
 mod update_identity;
@@ -32,20 +35,22 @@ pub use announce_stream::AnnounceStream;
 pub use append_events::{AppendEvents, Appended};
 pub use attach::{Attach, Attached};
 pub use build_index::{BuildIndex, IndexStep};
+pub use connect::Connect;
 pub use create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
 pub use delete_checkpoint::DeleteCheckpoint;
 pub use delete_identity::{DeleteIdentity, Deleted};
 pub use detach::{Detach, Detached};
 pub use edge::EdgeKeys;
 pub(crate) use edge::is_own_module;
+pub use entries::EntryCommand;
 pub use file::{
     CommitFile, DeleteFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload,
     LockFileNotification, MarkFileCopied, NotificationLimits, SettleFileNotification, StartUpload,
 };
 pub use imported_twin::ImportedTwin;
 pub use job::{
-    AddTargets, CatalogCommand, DirectShare, DropShare, JobCommand, JobOutcome, JobRequest,
-    ReconcileTwins, ReconciledTwin, StepAction, StepTargets, TargetStep,
+    AddTargets, CatalogCommand, DeployModules, DirectShare, DropShare, JobCommand, JobOutcome,
+    JobRequest, ReconcileTwins, ReconciledTwin, StepAction, StepTargets, TargetStep,
 };
 pub(crate) use put_identity::IdentityPut;
 pub use put_identity::{PutIdentity, PutMode};
@@ -59,6 +64,7 @@ pub use renew::{Renew, Renewed};
 pub use report_twin::ReportTwin;
 pub use save_lane::{DeleteLane, SaveLane, SaveLaneDeadLetters};
 pub use set_checkpoint::SetCheckpoint;
+pub use set_login::SetLogin;
 pub use subscribe::{Subscribe, Subscribed};
 pub use trim_events::{TrimEvents, Trimmed};
 pub use update_identity::{UpdateIdentity, Updated};

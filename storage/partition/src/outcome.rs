@@ -1,6 +1,6 @@
 //! The results that applying commands returns to their proposer.
 
-use roost_model::IdentityRecord;
+use roost_model::{ETag, Generation, IdentityRecord};
 
 use crate::op::{
     Appended, Attached, Deleted, Detached, FileOutcome, IndexStep, JobOutcome, QueueOutcome,
@@ -54,6 +54,10 @@ pub enum Outcome {
     Job(JobOutcome),
     /// Of `AnnounceStream`.
     Announced,
+    /// Of `Connect`, with the generation of the attached identity.
+    Connected(Attached, Generation),
+    /// Of `EntryCommand`.
+    EntriesWritten(ETag),
     /// The command was refused and changed nothing.
     Rejected(Rejection),
     /// The entry had been applied before.

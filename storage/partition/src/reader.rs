@@ -5,6 +5,7 @@
 
 mod backup;
 mod checkpoints;
+mod entries;
 mod events;
 mod feedback;
 mod files;

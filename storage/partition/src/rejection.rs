@@ -89,6 +89,8 @@ pub enum AppendRejection {
     UnknownIdentity,
     /// Sent without a session by a disabled identity.
     Disabled,
+    /// Its device may retain no more. Its number is used up, and the session goes on. Since level 6.
+    RetainedLimit,
 }
 
 impl Rejection {

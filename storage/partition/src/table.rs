@@ -11,6 +11,7 @@
 //!                 4, lane, sequence, u64 BE     SetAside: a dead letter of a route
 //!                 5, see [`mod@file`]           uploads, files, file notifications
 //!                 6, see [`job`]                jobs, their records, applied configurations
+//!                 7, see [`entry`]              key-value entries
 //!  0  partition   (no copy, no tail)            pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
@@ -31,6 +32,7 @@
 //! Ids and tags are never reused. Values begin with a version byte.
 
 pub(crate) mod checkpoint;
+pub(crate) mod entry;
 pub(crate) mod event;
 pub(crate) mod feedback;
 pub(crate) mod file;

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 use thiserror::Error;
 
 use super::{COMPONENT, METADATA, component_in, to_json};
-use crate::twin::{Object, TwinRef};
+use crate::twin::{self, Object, TwinRef};
 
 const MAX_NAME_CHARS: usize = 64;
 
@@ -34,7 +34,44 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
     let read = |value| {
         serde_json::from_value::<Object>(value).map_err(|error| InvalidPatch(error.to_string()))
     };
-    Ok(read(current)?.difference(read(wanted)?))
+    let wanted = read(wanted)?;
+    let mut patch = read(current)?.difference(wanted.clone());
+    for operation in operations.as_array().into_iter().flatten() {
+        let path = Vec::from_iter(
+            operation["path"]
+                .as_str()
+                .unwrap_or_default()
+                .split('/')
+                .skip(1),
+        );
+        restate(&mut patch, &wanted, &path);
+        if let [component, _] = path[..] {
+            restate(&mut patch, &wanted, &[component, COMPONENT.0]);
+        }
+    }
+    Ok(patch)
+}
+
+/// Adds to a patch all that is wanted at a path, changed or not: a device is sent the patch, and acknowledges whole
+/// values of components that it knows by their marker.
+fn restate(patch: &mut Object, wanted: &Object, path: &[&str]) {
+    let rest = path.get(1..).unwrap_or_default();
+    for (name, value) in wanted
+        .0
+        .iter()
+        .filter(|(name, _)| path.first().is_none_or(|first| first == name))
+    {
+        let slot = patch
+            .0
+            .entry(name.clone())
+            .or_insert(twin::Value::Object(Object::default()));
+        match (slot, value) {
+            (twin::Value::Object(patch), twin::Value::Object(wanted)) => {
+                restate(patch, wanted, rest)
+            }
+            (slot, value) => *slot = value.clone(),
+        }
+    }
 }
 
 fn apply(twin: &TwinRef<'_>, desired: &mut Value, operation: &Value) -> Result<(), String> {

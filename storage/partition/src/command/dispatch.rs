@@ -45,6 +45,13 @@ impl Command {
             Self::FileCommand(op) => op.apply(context).map(Outcome::File),
             Self::JobCommand(op) => op.apply(context).map(Outcome::Job),
             Self::AnnounceStream(op) => op.apply(context).map(|()| Outcome::Announced),
+            Self::Connect(op) => op
+                .apply(context)
+                .map(|(attached, generation)| Outcome::Connected(attached, generation)),
+            Self::SetLogin(op) => op
+                .apply(context)
+                .map(|updated| Outcome::Updated(Box::new(updated))),
+            Self::EntryCommand(op) => op.apply(context).map(Outcome::EntriesWritten),
             Self::BuildIndex(op) => op.apply(context).map(Outcome::IndexStep),
         };
         match outcome {

@@ -5,12 +5,14 @@ use roost_model::job::{JobId, TargetRecord, TargetState};
 use roost_model::twin::{ChangeNotice, TwinDocument};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, IdentityRecord,
-    MessageSource, Origin, SystemProperty, TwinRef, encode_record,
+    MessageSource, Origin, SystemProperty, TwinRef, digital_twin, encode_record, identity_key,
 };
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::Context;
 use crate::error::PartitionError;
+use crate::hub_events::HubEvents;
 
 /// The hub speaks, not the device.
 const HUB: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
@@ -48,6 +50,77 @@ impl Context<'_> {
             schema: "twinChangeNotification",
         };
         self.announce(announcement, notice)
+    }
+
+    /// Reports what a new twin, which is about to be stored, changes in the digital twin of a device with a model.
+    pub(super) fn announce_digital_twin(
+        &mut self,
+        identity: &Identity,
+        after: &TwinRef<'_>,
+    ) -> Result<(), PartitionError> {
+        if !self.emits_digital_twin_of(identity) {
+            return Ok(());
+        }
+        let Some(mut record) = self.identity(identity)? else {
+            return Ok(());
+        };
+        if let Some(session) = self.sessions.read().get(&identity_key(identity)) {
+            session.complete(&mut record);
+        }
+        let Some(model) = &record.model_id else {
+            return Ok(());
+        };
+        let before = digital_twin::view(&identity.device, model, &self.twin(identity)?.view());
+        self.announce_patch(
+            &record,
+            &before,
+            &digital_twin::view(&identity.device, model, after),
+        )
+    }
+
+    /// A device has connected with a model. If it had none before, the patch has its whole digital twin.
+    pub(crate) fn announce_model_change(
+        &mut self,
+        record: &IdentityRecord,
+        before: Option<&str>,
+        after: Option<&str>,
+    ) -> Result<(), PartitionError> {
+        let identity = &record.identity;
+        let Some(model) = after.filter(|_| before != after && self.emits_digital_twin_of(identity))
+        else {
+            return Ok(());
+        };
+        let twin = self.twin(identity)?;
+        let view = |model| digital_twin::view(&identity.device, model, &twin.view());
+        self.announce_patch(
+            record,
+            &before.map_or_else(|| json!({}), view),
+            &view(model),
+        )
+    }
+
+    fn emits_digital_twin_of(&self, identity: &Identity) -> bool {
+        let is_wanted = |hub: &HubEvents| hub.contains(MessageSource::DigitalTwinChange);
+        !identity.is_module() && self.hub.as_ref().is_some_and(is_wanted)
+    }
+
+    fn announce_patch(
+        &mut self,
+        record: &IdentityRecord,
+        before: &Value,
+        after: &Value,
+    ) -> Result<(), PartitionError> {
+        let announcement = Announcement {
+            identity: &record.identity,
+            generation: record.generation,
+            source: MessageSource::DigitalTwinChange,
+            operation: "updateTwin",
+            schema: "digitalTwinChangeNotification",
+        };
+        match digital_twin::diff(before, after) {
+            patch if patch.is_empty() => Ok(()),
+            patch => self.announce(announcement, &patch),
+        }
     }
 
     /// An identity was created, or deleted with this twin.
@@ -176,13 +249,17 @@ impl Context<'_> {
         };
         let body = serde_json::to_vec(body).map_err(|error| PartitionError::row("twin", error))?;
         let sequence = self.row.next.get() + u64::from(self.announced_count);
+        let content_type = match source {
+            MessageSource::DigitalTwinChange => "application/json-patch+json",
+            _ => "application/json",
+        };
         let system = vec![
             (SystemProperty::CorrelationId, {
                 let generation = announcement.generation.get();
                 format!("{generation:016x}{sequence:016x}")
             }),
             (SystemProperty::UserId, hub.hub.clone()),
-            (SystemProperty::ContentType, "application/json".to_owned()),
+            (SystemProperty::ContentType, content_type.to_owned()),
             (SystemProperty::ContentEncoding, "utf-8".to_owned()),
         ];
         let mut properties = vec![text("deviceId", announcement.identity.device.as_str())];

@@ -1,7 +1,8 @@
 //! Identities and their sessions.
 
+use roost_model::plain::is_plain;
 use roost_model::{
-    AuthScope, Authentication, DetachReason, DeviceId, Identity, IdentityRecord, Status,
+    AuthScope, Authentication, DetachReason, DeviceId, Grant, Identity, IdentityRecord, Status,
     identity_key,
 };
 
@@ -76,6 +77,9 @@ impl Context<'_> {
         self.tx.delete_unread(SESSION, &key);
         state.record_end(record, self.at, reason);
         self.announce_connection(&record.identity, state.generation, state.epoch, false)?;
+        if is_plain(state.protocol) && reason != DetachReason::Clean {
+            self.publish_will(&record.identity, &state)?;
+        }
         Ok(Some(state.ended(record.identity.clone())))
     }
 
@@ -90,6 +94,7 @@ impl Context<'_> {
             .sessions
             .read()
             .get(&key)
+            .filter(|one| !matches!(one.grant, Grant::Password | Grant::Gateway(_)))
             .map(|one| (one.key, one.auth.scope));
         let Some((used, scope)) = session else {
             return Ok(None);

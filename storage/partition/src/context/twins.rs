@@ -23,6 +23,7 @@ impl Context<'_> {
     ) -> Result<(), PartitionError> {
         if let Some(bytes) = twin.bytes() {
             let key = identity_key(identity);
+            self.announce_digital_twin(identity, &twin.view())?;
             self.reindex(&key, &twin.view())?;
             self.tx.put(TWIN, &key, bytes.clone());
             self.note_change(identity);

@@ -4,12 +4,14 @@ use bincode::de::{Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
+use roost_model::plain::Publish;
 use roost_model::{BatchError, ConnectionEpoch, Record, SequenceNumber};
 
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 use crate::rejection::AppendRejection;
-use crate::sessions::Verdict;
+use crate::sessions::{Sessions, Verdict};
+use crate::table::{self, SESSION};
 
 /// The events of many senders, in the order in which each of them sent its own. The bytes that are
 /// replicated here are the bytes that are stored, unless some of the records are not to be.
@@ -48,12 +50,20 @@ impl AppendEvents {
         let mut rest = self.records.clone();
         let mut index = 0;
         {
-            let mut sessions = context.sessions.write();
+            let lock = context.sessions;
+            let mut sessions = lock.write();
             while let Some(record) = Record::split(&mut rest).map_err(PartitionError::from)? {
                 let verdict = if record.epoch() == ConnectionEpoch(0) {
                     admit_without_session(&record, context)?
                 } else {
                     sessions.admit(record.identity_key(), record.epoch(), record.sequence(), at)
+                };
+                let verdict = match Publish::is_retained(&record) {
+                    true => {
+                        let sequence = SequenceNumber(base.get() + u64::from(filter.stored));
+                        retain(&record, sequence, verdict, &sessions, context)?
+                    }
+                    false => verdict,
                 };
                 filter.push(record.raw(), verdict == Verdict::Store);
                 match verdict {
@@ -72,6 +82,33 @@ impl AppendEvents {
             context.store_events(filter.stored, filter.records())?;
         }
         Ok(Appended { base, exceptions })
+    }
+}
+
+/// Retains a record that is to be stored, or refuses it.
+fn retain(
+    record: &Record,
+    sequence: SequenceNumber,
+    verdict: Verdict,
+    sessions: &Sessions,
+    context: &mut Context<'_>,
+) -> Result<Verdict, PartitionError> {
+    let refused = Verdict::Refuse(AppendRejection::RetainedLimit);
+    match verdict {
+        Verdict::Duplicate if context.may_have_been_refused(record)? => Ok(refused),
+        Verdict::Store if !context.retain(record, sequence)? => {
+            context.note_refused(record)?;
+            // No event will tell a restarted replica that the number is used up.
+            if let Some(state) = sessions.get(record.identity_key()) {
+                context.tx.put_unread(
+                    SESSION,
+                    record.identity_key(),
+                    &table::session::encode(state),
+                );
+            }
+            Ok(refused)
+        }
+        other => Ok(other),
     }
 }
 

@@ -1,8 +1,9 @@
 //! Makes a connection the identity's session.
 
+use roost_model::plain::{is_plain, will_is_delayed};
 use roost_model::{
-    AuthMethod, Channels, ConnectionEpoch, ETag, Generation, Grant, Identity, Incarnation,
-    KeyFingerprint, NodeId, Timestamp, identity_key,
+    AuthMethod, Channels, ConnectionEpoch, ETag, Generation, Grant, Identity, IdentityRecord,
+    Incarnation, KeyFingerprint, NodeId, Timestamp, identity_key,
 };
 
 use crate::context::{Context, Stop};
@@ -13,7 +14,7 @@ use crate::table::{self, SESSION};
 use crate::will::Will;
 
 /// The newest session wins: the one before it is over, and its will is not published (renewing a
-/// token is a new connection).
+/// token is a new connection). That of a plain MQTT session is, before anything that the new one sends.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`],
 /// [`Rejection::IdentityChanged`] and [`Rejection::Disabled`].
@@ -61,13 +62,26 @@ pub struct Attached {
 impl Attach {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Attached, Stop> {
         let record = context.existing(&self.identity)?;
+        self.check(&record, context)?;
+        self.begin_session(&record, context)
+    }
+
+    /// Refuses unless `record` is what the credential was checked against, and enabled.
+    pub(super) fn check(&self, record: &IdentityRecord, context: &Context<'_>) -> Result<(), Stop> {
         if record.generation != self.generation || record.etag != self.identity_etag {
             return Err(Rejection::IdentityChanged.into());
         }
-        if !context.is_enabled(&record)? {
+        if !context.is_enabled(record)? {
             return Err(Rejection::Disabled.into());
         }
+        Ok(())
+    }
 
+    pub(super) fn begin_session(
+        self,
+        record: &IdentityRecord,
+        context: &mut Context<'_>,
+    ) -> Result<Attached, Stop> {
         let key = identity_key(&self.identity);
         let epoch = context.row.next_epoch();
         let before = context
@@ -76,13 +90,13 @@ impl Attach {
             .get(&key)
             .map(|old| (old.connected_since, old.subscriptions()));
         if before.is_none() {
-            context.announce_connection(&self.identity, self.generation, epoch, true)?;
+            context.announce_connection(&self.identity, record.generation, epoch, true)?;
         }
         let (connected_since, remembered) = before.unwrap_or((context.at, record.subscriptions));
         let resumed = remembered.filter(|_| !self.clean);
         let state = SessionState {
             epoch,
-            generation: self.generation,
+            generation: record.generation,
             node: self.node,
             incarnation: self.incarnation,
             auth: self.auth,
@@ -103,6 +117,15 @@ impl Attach {
             .put_unread(SESSION, &key, &table::session::encode(&state));
         context.note_session(&self.identity);
         let replaced = context.sessions.write().insert(&key, state);
+        if let Some(old) = replaced.as_ref().filter(|old| is_plain(old.protocol)) {
+            let is_delayed = old
+                .will
+                .as_ref()
+                .is_some_and(|will| will_is_delayed(&will.0));
+            if self.clean || !is_delayed {
+                context.publish_will(&self.identity, old)?;
+            }
+        }
         let replaced = replaced.map(|old| old.ended(self.identity));
         Ok(Attached {
             epoch,

@@ -82,6 +82,7 @@ impl CreateIdentity {
             context.row.disabled_devices += u64::from(!record.is_enabled());
         }
         context.put_identity(&record);
+        context.reparent(&record.identity.device, &[], &record.parent_scopes)?;
         context.note_change(&record.identity);
         context.announce_lifecycle(&record, true, twin)?;
         if let Some(keys) = edge {

@@ -47,6 +47,8 @@ impl DeleteIdentity {
             ended.extend(context.end_session(&mut module, DetachReason::Revoked)?);
             remove(&module, context)?;
             context.row.modules -= 1;
+            // The will of a plain MQTT client may have been retained just now.
+            context.delete_retained_of(&record.identity.device)?;
         }
         Ok(Deleted { record, ended })
     }
@@ -63,6 +65,7 @@ pub(super) fn remove(
     context.tx.delete(IDENTITY, &identity_key(identity));
     context.delete_twin(identity)?;
     context.put_configurations(identity, &[])?;
+    context.delete_entries_of(record)?;
     context.note_change(identity);
     context.drop_queue(identity)
 }

@@ -1,14 +1,17 @@
 //! Ends a session.
 
-use bytes::BytesMut;
+use roost_model::history::{Connection, ConnectionEnd};
+use roost_model::kv::Keyspace;
+use roost_model::plain::is_plain;
 use roost_model::{
-    ConnectionEpoch, DetachReason, Identity, MessageSource, Origin, SequenceNumber, encode_record,
-    identity_key,
+    ConnectionEpoch, DetachReason, Identity, IdentityRecord, SequenceNumber, identity_key,
 };
 
+use super::delete_identity::remove;
 use crate::context::{Context, Stop};
+use crate::error::PartitionError;
 use crate::session::EndedSession;
-use crate::session::SessionState;
+use crate::table::entry;
 
 /// Never refused: a session that is not the current one has ended already.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -42,13 +45,15 @@ impl Detach {
         let Some(state) = state.filter(|state| state.epoch == self.epoch) else {
             return Ok(Detached::NotCurrent);
         };
-        let mut record = context.existing(&self.identity)?;
-        context.end_session(&mut record, self.why)?;
-        context.put_identity(&record);
-        let will = if self.why.publishes_will() {
-            store_will(&self.identity, &state, context)?
-        } else {
-            None
+        end_and_store(context.existing(&self.identity)?, self.why, context)?;
+        let is_due = self.why.publishes_will() && !is_plain(state.protocol);
+        let will = match state.will.as_ref().filter(|_| is_due) {
+            Some(will) => Some(
+                context
+                    .store_will(&self.identity, &state, &will.telemetry())?
+                    .0,
+            ),
+            None => None,
         };
         Ok(Detached::Ended {
             session: state.ended(self.identity),
@@ -57,25 +62,32 @@ impl Detach {
     }
 }
 
-fn store_will(
-    identity: &Identity,
-    state: &SessionState,
+/// Ends the identity's session, if it has one, and stores its record. The module of a plain MQTT client is deleted.
+pub(super) fn end_and_store(
+    mut record: IdentityRecord,
+    reason: DetachReason,
     context: &mut Context<'_>,
-) -> Result<Option<SequenceNumber>, Stop> {
-    let Some(will) = &state.will else {
+) -> Result<Option<EndedSession>, PartitionError> {
+    let key = identity_key(&record.identity);
+    let is_plain = context
+        .sessions
+        .read()
+        .get(&key)
+        .is_some_and(|state| is_plain(state.protocol));
+    let Some(ended) = context.end_session(&mut record, reason)? else {
         return Ok(None);
     };
-    let origin = Origin {
-        identity,
-        generation: state.generation,
-        auth: state.auth,
-        source: MessageSource::Telemetry,
-        // The will is not one of the session's numbered events.
-        epoch: ConnectionEpoch(0),
-        sequence: 0,
-    };
-    let mut record = BytesMut::new();
-    context.store_announcements()?;
-    encode_record(&mut record, &origin, &will.telemetry());
-    Ok(Some(context.store_events(1, &record)?))
+    if !is_plain || !record.identity.is_module() {
+        context.put_identity(&record);
+        return Ok(Some(ended));
+    }
+    remove(&record, context)?;
+    context.row.modules -= 1;
+    let key = entry::key_of_device(Keyspace::History, &record.identity.device);
+    let mut history: Vec<Connection> = context.entry(&key)?.unwrap_or_default();
+    if let Some(connection) = history.iter_mut().find(|one| one.epoch == ended.epoch) {
+        connection.end = Some((context.at, ConnectionEnd::Detached(reason)));
+        context.put_entry(&key, &history);
+    }
+    Ok(Some(ended))
 }

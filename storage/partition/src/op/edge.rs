@@ -1,5 +1,6 @@
 //! The modules that every Edge device has: the Edge runtime's own.
 
+use roost_model::identity::{EDGE_AGENT, EDGE_HUB, EDGE_MODULE_OWNER};
 use roost_model::{
     Authentication, DetachReason, Generation, Identity, IdentityRecord, ModuleId, Status,
     SymmetricKeys, Timestamp, TwinRef,
@@ -8,11 +9,6 @@ use roost_model::{
 use super::delete_identity::remove;
 use crate::context::{Context, Stop};
 use crate::session::EndedSession;
-
-const AGENT: &str = "$edgeAgent";
-const HUB: &str = "$edgeHub";
-/// The `managedBy` value of these modules.
-const OWNER: &str = "iotEdge";
 
 /// The keys for an Edge device's own modules. Drawn before proposing; used for modules that are not
 /// there yet.
@@ -31,7 +27,7 @@ impl EdgeKeys {
         device: &IdentityRecord,
         context: &mut Context<'_>,
     ) -> Result<(), Stop> {
-        for (name, keys) in [(AGENT, self.agent), (HUB, self.hub)] {
+        for (name, keys) in [(EDGE_AGENT, self.agent), (EDGE_HUB, self.hub)] {
             let Some(identity) = module(device, name) else {
                 continue;
             };
@@ -52,7 +48,7 @@ pub(super) fn remove_modules(
     context: &mut Context<'_>,
 ) -> Result<Vec<EndedSession>, Stop> {
     let mut ended = Vec::new();
-    for identity in [AGENT, HUB]
+    for identity in [EDGE_AGENT, EDGE_HUB]
         .into_iter()
         .filter_map(|name| module(device, name))
     {
@@ -68,7 +64,7 @@ pub(super) fn remove_modules(
 /// Whether it comes and goes with its device's being an Edge device.
 pub(crate) fn is_own_module(identity: &Identity) -> bool {
     let module = identity.module.as_ref().map(ModuleId::as_str);
-    module.is_some_and(|name| [AGENT, HUB].contains(&name))
+    module.is_some_and(|name| [EDGE_AGENT, EDGE_HUB].contains(&name))
 }
 
 fn module(device: &IdentityRecord, name: &str) -> Option<Identity> {
@@ -98,7 +94,7 @@ fn new_module(
         last_activity_at: Timestamp::NEVER,
         subscriptions: None,
         last_ending: None,
-        managed_by: Some(OWNER.to_owned()),
+        managed_by: Some(EDGE_MODULE_OWNER.to_owned()),
         model_id: None,
     }
 }

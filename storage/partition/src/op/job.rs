@@ -4,6 +4,7 @@
 //! logs identities.
 
 mod catalog;
+mod deploy;
 mod reconcile;
 mod share;
 mod step;
@@ -13,6 +14,7 @@ use roost_model::job::{Job, JobShare, TransferJob};
 use roost_model::{ErrorCode, Identity};
 
 pub use catalog::{CatalogCommand, JobRequest};
+pub use deploy::DeployModules;
 pub use reconcile::{ReconcileTwins, ReconciledTwin};
 pub use share::{AddTargets, DirectShare, DropShare};
 pub use step::{StepAction, StepTargets, TargetStep};
@@ -30,6 +32,7 @@ pub enum JobCommand {
     Step(StepTargets),
     Drop(DropShare),
     Reconcile(ReconcileTwins),
+    Deploy(DeployModules),
 }
 
 /// The result of a [`JobCommand`].
@@ -59,6 +62,10 @@ impl JobCommand {
             Self::Step(op) => op.apply(context)?,
             Self::Drop(op) => op.apply(context)?,
             Self::Reconcile(op) => op.apply(context)?,
+            Self::Deploy(op) => JobOutcome::Changed {
+                taken: Vec::new(),
+                desired: op.apply(context)?,
+            },
         })
     }
 

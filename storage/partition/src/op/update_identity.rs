@@ -1,8 +1,12 @@
 //! Replaces the writable fields of an identity.
 
-use roost_model::{Authentication, DetachReason, Identity, IdentityRecord, Precondition, Status};
+use roost_model::{
+    Authentication, DetachReason, Grant, Identity, IdentityRecord, Precondition, Status,
+    identity_key,
+};
 
 use super::create_identity::check_texts;
+use super::detach::end_and_store;
 use super::edge::{self, EdgeKeys};
 use super::scopes::Scopes;
 use crate::context::{Context, Stop};
@@ -11,7 +15,7 @@ use crate::rejection::Rejection;
 use crate::session::EndedSession;
 
 /// Disabling a device ends its session and those of its modules; another authentication ends the
-/// identity's own.
+/// identity's own; another parent ends those that the former one has opened.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`],
 /// [`Rejection::PreconditionFailed`], [`Rejection::NotForModules`], [`Rejection::ReasonTooLong`] and
@@ -78,23 +82,28 @@ impl UpdateIdentity {
         context.row.disabled_devices -= u64::from(!before.is_enabled() && record.is_enabled());
 
         let mut ended = Vec::new();
-        if disables {
+        let is_moved = record.parent_scopes != before.parent_scopes;
+        if disables || is_moved && is_behind_parent(&record.identity, context) {
             ended.extend(context.end_session(&mut record, DetachReason::Revoked)?);
         } else if record.authentication != before.authentication {
             ended.extend(context.end_session_without_key(&mut record)?);
         }
         context.put_identity(&record);
+        context.reparent(
+            &record.identity.device,
+            &before.parent_scopes,
+            &record.parent_scopes,
+        )?;
         context.note_change(&record.identity);
         match self.edge {
             Some(keys) => keys.add_modules(&record, context)?,
             None if before.iot_edge => ended.extend(edge::remove_modules(&record, context)?),
             None => {}
         }
-        if disables {
-            for mut module in context.modules(&record.identity.device)? {
-                if let Some(session) = context.end_session(&mut module, DetachReason::Revoked)? {
-                    context.put_identity(&module);
-                    ended.push(session);
+        if disables || is_moved {
+            for module in context.modules(&record.identity.device)? {
+                if disables || is_behind_parent(&module.identity, context) {
+                    ended.extend(end_and_store(module, DetachReason::Revoked, context)?);
                 }
             }
         }
@@ -127,4 +136,13 @@ impl UpdateIdentity {
         let parents = self.parent_scopes.clone();
         Scopes::of_edge(device, before.generation, kept, given, parents)
     }
+}
+
+/// Whether a gateway above the identity's device has opened its session.
+fn is_behind_parent(identity: &Identity, context: &Context<'_>) -> bool {
+    let sessions = context.sessions.read();
+    let grant = sessions
+        .get(&identity_key(identity))
+        .map(|state| &state.grant);
+    matches!(grant, Some(Grant::Gateway(grant)) if grant.gateway != identity.device)
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use roost_model::document::AppliedConfiguration;
+use roost_model::identity::EDGE_AGENT;
 use roost_model::job::TargetRecord;
 use roost_model::query::{Elements, Lookup, Number, RootField, SortValue, Value};
 use roost_model::twin::Metadata;
@@ -109,7 +110,17 @@ impl<'a> Row<'a> {
     /// The value at a path in a job's record, or in a twin's `configurations`.
     pub(super) fn json_at(&self, names: &[String]) -> Option<&Json> {
         let all = self.json.get_or_init(|| {
-            let statuses = self.configurations().into_iter();
+            // Queries look for the status of a deployment in the twin of the Edge agent.
+            let device = self
+                .key
+                .strip_suffix(EDGE_AGENT.as_bytes())
+                .and_then(|rest| rest.strip_suffix(&[0]));
+            let of_device = device
+                .into_iter()
+                .flat_map(|key| self.configurations_of(key));
+            let statuses = of_device
+                .filter(|one| one.is_deployment)
+                .chain(self.configurations());
             Json::from_iter(statuses.map(|one| (one.id, json!({ "status": one.status }))))
         });
         names.iter().try_fold(all, |outer, name| outer.get(name))
@@ -117,7 +128,11 @@ impl<'a> Row<'a> {
 
     /// The configurations that matched when the twin was last reconciled. An error is noted at the source.
     pub(super) fn configurations(&self) -> Vec<AppliedConfiguration> {
-        let key = self.source.prefix.key(&job::Kind::Applied.tail(self.key));
+        self.configurations_of(self.key)
+    }
+
+    fn configurations_of(&self, identity: &[u8]) -> Vec<AppliedConfiguration> {
+        let key = self.source.prefix.key(&job::Kind::Applied.tail(identity));
         let row = self
             .source
             .view

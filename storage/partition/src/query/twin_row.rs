@@ -45,6 +45,10 @@ impl TwinRow<'_> {
             .is_some_and(|facts| facts.status == Status::Enabled)
     }
 
+    pub fn is_edge_device(&self) -> bool {
+        self.row.facts().is_some_and(|facts| facts.record.iot_edge)
+    }
+
     /// Whether it is of the condition's source, and meets it.
     pub fn matches(&self, condition: &Program) -> bool {
         self.row.is_module() == (condition.source == Source::Modules)

@@ -1,10 +1,12 @@
 //! Attached sessions.
 
-use roost_model::{Identity, NodeId, identity_key};
+use std::collections::BTreeSet;
+
+use roost_model::{ConnectionEpoch, Identity, NodeId, identity_key};
 
 use super::Reader;
 use crate::error::PartitionError;
-use crate::session::SessionState;
+use crate::session::{EndedSession, SessionState};
 use crate::table;
 
 impl Reader {
@@ -34,6 +36,43 @@ impl Reader {
         node: NodeId,
     ) -> Result<Vec<(Identity, SessionState)>, PartitionError> {
         self.sessions_where(|state| state.node == node)
+    }
+
+    /// The epoch of the newest session that was attached.
+    pub fn last_epoch(&self) -> ConnectionEpoch {
+        self.row().last_epoch
+    }
+
+    /// The nodes that hold sessions. Does not touch the disk.
+    pub fn session_nodes(&self) -> BTreeSet<NodeId> {
+        let mut nodes = BTreeSet::new();
+        nodes.extend(
+            self.shared
+                .sessions
+                .read()
+                .iter()
+                .map(|(_, state)| state.node),
+        );
+        nodes
+    }
+
+    /// As [`Reader::sessions_where`], with only what names a session, the oldest first. It is far cheaper for many.
+    ///
+    /// # Errors
+    /// A damaged key.
+    pub fn session_names_where(
+        &self,
+        mut wanted: impl FnMut(&SessionState) -> bool,
+    ) -> Result<Vec<EndedSession>, PartitionError> {
+        let mut found = {
+            let sessions = self.shared.sessions.read();
+            let wanted = sessions.iter().filter(|(_, state)| wanted(state));
+            let names =
+                wanted.map(|(key, state)| Ok(state.ended(table::identity::parse_key(key)?)));
+            names.collect::<Result<Vec<_>, PartitionError>>()?
+        };
+        found.sort_unstable_by_key(|session| session.epoch);
+        Ok(found)
     }
 
     /// The sessions that a test says yes to; it runs under the lock of the table, so it must be quick.

@@ -5,7 +5,7 @@ use roost_model::document::AppliedConfiguration;
 use roost_model::twin::{SectionChange, TwinLimits};
 use roost_model::{Generation, Identity, Patch, Precondition};
 
-use super::JobOutcome;
+use super::{DeployModules, JobOutcome};
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 use crate::op::update_twin::UpdateTwin;
@@ -28,6 +28,8 @@ pub struct ReconciledTwin {
     pub generation: Generation,
     /// The index of its result.
     pub result: u32,
+    /// The changes of its modules, if its deployments have changed.
+    pub deployment: Option<DeployModules>,
 }
 
 impl ReconcileTwins {
@@ -38,6 +40,7 @@ impl ReconcileTwins {
             identity,
             generation,
             result,
+            deployment,
         } in self.twins
         {
             let is_same = context
@@ -47,6 +50,12 @@ impl ReconcileTwins {
             else {
                 continue;
             };
+            match deployment.map(|deployment| deployment.apply(context)) {
+                Some(Ok(changes)) => desired.extend(changes),
+                Some(Err(Stop::Rejected(_))) => continue,
+                Some(Err(Stop::Failed(error))) => return Err(error),
+                None => {}
+            }
             let update = UpdateTwin {
                 identity: identity.clone(),
                 precondition: Precondition::None,

@@ -1,0 +1,120 @@
+//! Key-value entries, and those that belong to identities.
+
+use bincode::{Decode, Encode};
+use roost_model::kv::{Key, Keyspace};
+use roost_model::plain::Login;
+use roost_model::{DeviceId, IdentityRecord};
+
+use super::Context;
+use crate::error::PartitionError;
+use crate::table::PARTITION;
+use crate::table::entry::{self, ChildIndex};
+
+impl Context<'_> {
+    /// A value of one of the state machine's own keyspaces.
+    pub(crate) fn entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
+        let row = self.tx.get(PARTITION, &entry::tail(key))?;
+        row.map(|row| entry::decode_own(&row)).transpose()
+    }
+
+    pub(crate) fn put_entry(&mut self, key: &Key, value: &impl Encode) {
+        self.tx
+            .put(PARTITION, &entry::tail(key), entry::encode_own(value));
+    }
+
+    pub(crate) fn delete_entry(&mut self, key: &Key) {
+        self.tx.delete(PARTITION, &entry::tail(key));
+    }
+
+    /// Deletes the entries whose keys begin with `prefix`, and returns the rest of each key.
+    pub(crate) fn delete_entries(&mut self, prefix: &Key) -> Result<Vec<Vec<u8>>, PartitionError> {
+        let (from, to) = (entry::tail(prefix), entry::end_of_prefix(prefix));
+        let rows = self.tx.rows(PARTITION, &from, &to);
+        let tails = rows
+            .map(|row| Ok(row?.0))
+            .collect::<Result<Vec<_>, PartitionError>>()?;
+        tails
+            .iter()
+            .for_each(|tail| self.tx.delete(PARTITION, tail));
+        Ok(tails
+            .iter()
+            .map(|tail| tail[from.len()..].to_vec())
+            .collect())
+    }
+
+    /// Moves a device in the index of children, if there is one.
+    pub(crate) fn reparent(
+        &mut self,
+        device: &DeviceId,
+        before: &[String],
+        after: &[String],
+    ) -> Result<(), PartitionError> {
+        if before == after
+            || self
+                .entry::<ChildIndex>(&entry::child_index_key())?
+                .is_none()
+        {
+            return Ok(());
+        }
+        for scope in before {
+            self.delete_entry(&Key::of_child(scope, Some(device)));
+        }
+        for scope in after {
+            self.put_entry(&Key::of_child(scope, Some(device)), &());
+        }
+        Ok(())
+    }
+
+    /// Replaces a device's login, and counts the devices of each profile.
+    pub(crate) fn put_login(
+        &mut self,
+        device: &DeviceId,
+        login: Option<&Login>,
+    ) -> Result<(), PartitionError> {
+        let key = entry::key_of_device(Keyspace::Login, device);
+        let before: Option<Login> = self.entry(&key)?;
+        for (login, change) in [(before.as_ref(), -1), (login, 1)] {
+            let Some(profile) = login.and_then(|login| login.profile.as_deref()) else {
+                continue;
+            };
+            let key = Key::new(Keyspace::ProfileUse, profile);
+            match self
+                .entry::<u64>(&key)?
+                .unwrap_or(0)
+                .saturating_add_signed(change)
+            {
+                0 => self.delete_entry(&key),
+                count => self.put_entry(&key, &count),
+            }
+        }
+        match login {
+            Some(login) => self.put_entry(&key, login),
+            None => self.delete_entry(&key),
+        }
+        Ok(())
+    }
+
+    /// Deletes the entries of an identity that is being deleted.
+    pub(crate) fn delete_entries_of(
+        &mut self,
+        record: &IdentityRecord,
+    ) -> Result<(), PartitionError> {
+        let (identity, device) = (&record.identity, &record.identity.device);
+        self.delete_entry(&entry::key_of_identity(Keyspace::History, identity));
+        self.delete_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity));
+        if identity.is_module() {
+            return Ok(());
+        }
+        self.reparent(device, &record.parent_scopes, &[])?;
+        self.delete_retained_of(device)?;
+        // A device keeps a login, with or without a profile, once it has had one.
+        if self
+            .entry::<Login>(&entry::key_of_device(Keyspace::Login, device))?
+            .is_some()
+        {
+            self.put_login(device, None)?;
+            self.delete_entries(&Key::of_device(Keyspace::KeptSession, device, &[]))?;
+        }
+        Ok(())
+    }
+}

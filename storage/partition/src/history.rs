@@ -1,0 +1,21 @@
+//! The end of an identity's last connection is in its record, so that a detach writes no history.
+
+use roost_model::history::{Connection, ConnectionEnd};
+use roost_model::{ConnectionEpoch, IdentityRecord};
+
+/// Completes the connections of the identity itself that have ended. `attached` is its session, if it has one.
+pub(crate) fn complete(
+    history: &mut [Connection],
+    record: &IdentityRecord,
+    attached: Option<ConnectionEpoch>,
+) {
+    let is_over = |one: &&mut Connection| {
+        one.client.is_none() && one.end.is_none() && Some(one.epoch) != attached
+    };
+    if let Some(ending) = record.last_ending {
+        for connection in history.iter_mut().filter(is_over) {
+            let at = record.connection_state_updated_at.max(connection.from);
+            connection.end = Some((at, ConnectionEnd::Detached(ending.reason)));
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The commands that change key-value entries.
+
+use bincode::{Decode, Encode};
+use roost_model::kv::{Key, Keyspace, Transaction};
+use roost_model::plain::{Retained, RetainedLimits};
+use roost_model::{ETag, SequenceNumber};
+
+use crate::context::{Context, Stop};
+use crate::error::PartitionError;
+use crate::rejection::Rejection;
+use crate::table::entry::{self, ChildIndex};
+use crate::table::{self, IDENTITY, PARTITION};
+
+/// Identities that one step adds to the index of children.
+const INDEX_STEP: usize = 2048;
+
+/// Answers with the entity tag that it has given to the entries that it wrote.
+///
+/// The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum EntryCommand {
+    /// Fails with [`Rejection::PreconditionFailed`], also for a keyspace that it may not write.
+    Commit(Transaction),
+    /// Removes the retained messages of these topics that still have these sequence numbers.
+    RemoveRetained(Vec<(String, SequenceNumber)>),
+    SetRetainedLimits(RetainedLimits),
+    /// Takes more devices into the index of children.
+    IndexChildren,
+}
+
+impl EntryCommand {
+    pub(crate) fn size_hint(&self) -> usize {
+        match self {
+            Self::Commit(transaction) => transaction.size(),
+            Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
+            Self::SetRetainedLimits(_) | Self::IndexChildren => 0,
+        }
+    }
+
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<ETag, Stop> {
+        match self {
+            Self::Commit(transaction) => return commit(transaction, context),
+            Self::RemoveRetained(topics) => {
+                for (topic, sequence) in topics {
+                    let row: Option<Retained> =
+                        context.entry(&Key::new(Keyspace::Retained, topic))?;
+                    if let Some(row) = row.filter(|row| row.sequence == sequence) {
+                        context.delete_retained(&row)?;
+                    }
+                }
+            }
+            Self::SetRetainedLimits(limits) => {
+                context.put_entry(&entry::retained_limits_key(), &limits)
+            }
+            Self::IndexChildren => index_children(context)?,
+        }
+        Ok(ETag::default())
+    }
+}
+
+fn commit(transaction: Transaction, context: &mut Context<'_>) -> Result<ETag, Stop> {
+    for (key, expected) in transaction.conditions {
+        let row = context.tx.get(PARTITION, &entry::tail(&key))?;
+        let found = row.map(|row| entry::decode(key, &row)).transpose()?;
+        if found.map(|found| found.etag) != expected {
+            return Err(Rejection::PreconditionFailed.into());
+        }
+    }
+    if transaction
+        .writes
+        .iter()
+        .any(|(key, _)| !key.keyspace.is_writable())
+    {
+        return Err(Rejection::PreconditionFailed.into());
+    }
+    let etag = context.row.next_etag();
+    for (key, value) in transaction.writes {
+        match value {
+            Some(value) => {
+                context
+                    .tx
+                    .put(PARTITION, &entry::tail(&key), entry::encode(etag, &value))
+            }
+            None => context.delete_entry(&key),
+        }
+    }
+    Ok(etag)
+}
+
+fn index_children(context: &mut Context<'_>) -> Result<(), PartitionError> {
+    let key = entry::child_index_key();
+    let from = match context.entry(&key)? {
+        Some(ChildIndex::Complete) => return Ok(()),
+        Some(ChildIndex::Building(from)) => from,
+        None => Vec::new(),
+    };
+    let mut rows = context.tx.first_from(IDENTITY, &from, INDEX_STEP + 1)?;
+    let next = rows.split_off(rows.len().min(INDEX_STEP)).pop();
+    context.put_entry(
+        &key,
+        &next.map_or(ChildIndex::Complete, |(tail, _)| ChildIndex::Building(tail)),
+    );
+    for (_, row) in rows {
+        let record = table::identity::decode(&row)?;
+        context.reparent(&record.identity.device, &[], &record.parent_scopes)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! Key-value entries. All of these block on the disk, and fail on a database error or a damaged row.
+
+use bincode::Decode;
+use roost_model::history::{Connection, ConnectionEnd};
+use roost_model::kv::{Entry, Key, Keyspace};
+use roost_model::plain::{Login, RetainedLimits};
+use roost_model::{DetachReason, DeviceId, Identity};
+
+use super::Reader;
+use crate::error::PartitionError;
+use crate::history;
+use crate::table::PARTITION;
+use crate::table::entry::{self, ChildIndex};
+
+/// A list ends with the entry that takes it past this many bytes.
+const PAGE_BYTES: usize = 1 << 20;
+
+impl Reader {
+    pub fn entry(&self, key: &Key) -> Result<Option<Entry>, PartitionError> {
+        let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::tail(key))?))?;
+        row.map(|row| entry::decode(key.clone(), &row)).transpose()
+    }
+
+    /// The first entries after a key that begin with `prefix`. Only an empty list means that there are no more.
+    pub fn entries(
+        &self,
+        prefix: &Key,
+        after: Option<&[u8]>,
+        most: usize,
+    ) -> Result<Vec<Entry>, PartitionError> {
+        let next =
+            after.map(|after| entry::tail(&Key::new(prefix.keyspace, [after, &[0]].concat())));
+        let (from, to) = (
+            entry::tail(prefix).max(next.unwrap_or_default()),
+            entry::end_of_prefix(prefix),
+        );
+        self.read(|rows, _| {
+            let (mut found, mut bytes) = (Vec::new(), 0);
+            for row in rows.scan(PARTITION, (&from).min(&to), &to).take(most) {
+                let (tail, value) = row?;
+                found.push(entry::decode(
+                    Key::new(prefix.keyspace, entry::key_bytes(&tail)),
+                    &value,
+                )?);
+                bytes += tail.len() + value.len();
+                if bytes >= PAGE_BYTES {
+                    break;
+                }
+            }
+            Ok(found)
+        })
+    }
+
+    /// The number of entries that begin with `prefix`. It reads them all.
+    pub fn count_entries(&self, prefix: &Key) -> Result<u64, PartitionError> {
+        let (from, to) = (entry::tail(prefix), entry::end_of_prefix(prefix));
+        self.read(|rows, _| {
+            rows.scan(PARTITION, &from, &to)
+                .map(|row| row.map(|_| 1))
+                .sum()
+        })
+    }
+
+    pub fn login(&self, device: &DeviceId) -> Result<Option<Login>, PartitionError> {
+        self.own_entry(&entry::key_of_device(Keyspace::Login, device))
+    }
+
+    /// None while the defaults apply.
+    pub fn retained_limits(&self) -> Result<Option<RetainedLimits>, PartitionError> {
+        self.own_entry(&entry::retained_limits_key())
+    }
+
+    /// Whether [`Keyspace::Child`] has all devices.
+    pub fn has_child_index(&self) -> Result<bool, PartitionError> {
+        Ok(self.own_entry(&entry::child_index_key())? == Some(ChildIndex::Complete))
+    }
+
+    /// An identity's last connections, the newest first; none if there is no such identity.
+    pub fn connections(
+        &self,
+        identity: &Identity,
+    ) -> Result<Option<Vec<Connection>>, PartitionError> {
+        let stored = self.own_entry(&entry::key_of_identity(Keyspace::History, identity))?;
+        let mut connections: Vec<Connection> = stored.unwrap_or_default();
+        let Some((record, session)) = self.identity_with_session(identity)? else {
+            return Ok(None);
+        };
+        history::complete(
+            &mut connections,
+            &record,
+            session.map(|session| session.epoch),
+        );
+        // A restore ends the sessions of clients without a word in the history, and so does deleting their modules.
+        for connection in connections.iter_mut().filter(|one| one.end.is_none()) {
+            let client = connection
+                .client
+                .clone()
+                .map(|id| Identity::module(identity.device.clone(), id));
+            if client.is_some_and(|client| self.session(&client).is_none()) {
+                connection.end = Some((
+                    connection.from,
+                    ConnectionEnd::Detached(DetachReason::Revoked),
+                ));
+            }
+        }
+        connections.reverse();
+        Ok(Some(connections))
+    }
+
+    fn own_entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
+        let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::tail(key))?))?;
+        row.map(|row| entry::decode_own(&row)).transpose()
+    }
+}

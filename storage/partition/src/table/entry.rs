@@ -1,0 +1,129 @@
+//! Rows of [key-value entries](roost_model::kv).
+//!
+//! ```text
+//! tail  = 7, keyspace, key
+//! value = version, entity tag, bytes
+//! ```
+//!
+//! The state machine's own keyspaces have no entity tags. Their bytes are one of these, with a version of its own:
+//!
+//! | keyspace | key | value |
+//! |---|---|---|
+//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`] |
+//! | `History` | identity key | connections, the oldest first |
+//! | `Child` | scope, 0, device | nothing |
+//! | `Login` | device | [`Login`] |
+//! | `ProfileUse` | profile | a count |
+//! | `Retained` | topic | [`Retained`] |
+//! | `RetainedTopic` | device, 0, topic | nothing |
+//! | `RetainedUsage` | device | [`RetainedLimits`] |
+//! | `RetainedRefusal` | identity key | [`RefusedRecords`] |
+
+use bincode::{Decode, Encode};
+use roost_model::history::Connection;
+use roost_model::kv::{Entry, Key, Keyspace};
+use roost_model::plain::{Login, Retained, RetainedLimits};
+use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, codec, identity_key};
+
+use crate::error::PartitionError;
+
+pub(crate) const TAG: u8 = 7;
+const VERSION: u8 = 1;
+const RETAINED_LIMITS: &[u8] = b"retained limits";
+const CHILD_INDEX: &[u8] = b"child index";
+
+/// How far the index of children is built. Without this entry there is no index.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum ChildIndex {
+    /// The first identity key that has not been looked at.
+    Building(Vec<u8>),
+    Complete,
+}
+
+/// The first and the last record of a session that were refused for the limits of retained messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct RefusedRecords {
+    pub(crate) epoch: ConnectionEpoch,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
+}
+
+pub(crate) fn retained_limits_key() -> Key {
+    Key::new(Keyspace::Partition, RETAINED_LIMITS)
+}
+
+pub(crate) fn child_index_key() -> Key {
+    Key::new(Keyspace::Partition, CHILD_INDEX)
+}
+
+pub(crate) fn key_of_identity(keyspace: Keyspace, identity: &Identity) -> Key {
+    Key::new(keyspace, identity_key(identity))
+}
+
+pub(crate) fn key_of_device(keyspace: Keyspace, device: &DeviceId) -> Key {
+    Key::new(keyspace, device.as_str())
+}
+
+pub(crate) fn tail(key: &Key) -> Vec<u8> {
+    [&[TAG, key.keyspace as u8], &key.bytes[..]].concat()
+}
+
+/// The key's own bytes in a tail.
+pub(crate) fn key_bytes(tail: &[u8]) -> &[u8] {
+    tail.get(2..).unwrap_or_default()
+}
+
+/// The first tail after all that begin with this key.
+pub(crate) fn end_of_prefix(prefix: &Key) -> Vec<u8> {
+    let mut end = tail(prefix);
+    while let Some(last) = end.pop() {
+        if last < u8::MAX {
+            end.push(last + 1);
+            break;
+        }
+    }
+    end
+}
+
+pub(crate) fn encode(etag: ETag, value: &[u8]) -> Vec<u8> {
+    codec::encode(VERSION, &(etag, value))
+}
+
+pub(crate) fn decode(key: Key, row: &[u8]) -> Result<Entry, PartitionError> {
+    let (etag, value) = decode_value(row)?;
+    Ok(Entry { key, etag, value })
+}
+
+/// The row of a value in one of the state machine's own keyspaces.
+pub(crate) fn encode_own(value: &impl Encode) -> Vec<u8> {
+    encode(ETag::default(), &codec::encode(VERSION, value))
+}
+
+pub(crate) fn decode_own<T: Decode<()>>(row: &[u8]) -> Result<T, PartitionError> {
+    let (_, value): (ETag, Vec<u8>) = decode_value(row)?;
+    decode_value(&value)
+}
+
+fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
+    let decoded = codec::decode(VERSION, bytes).map(|(_, value)| value);
+    decoded.map_err(|error| PartitionError::row("entry", error))
+}
+
+/// Decodes a row of a backup as apply would.
+pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
+    let keyspace = decode_value(&[VERSION, tail.get(1).copied().unwrap_or(u8::MAX)])?;
+    match keyspace {
+        Keyspace::Partition if key_bytes(tail) == CHILD_INDEX => {
+            decode_own::<ChildIndex>(row).map(drop)
+        }
+        Keyspace::Partition | Keyspace::RetainedUsage => {
+            decode_own::<RetainedLimits>(row).map(drop)
+        }
+        Keyspace::History => decode_own::<Vec<Connection>>(row).map(drop),
+        Keyspace::Login => decode_own::<Login>(row).map(drop),
+        Keyspace::ProfileUse => decode_own::<u64>(row).map(drop),
+        Keyspace::Retained => decode_own::<Retained>(row).map(drop),
+        Keyspace::RetainedRefusal => decode_own::<RefusedRecords>(row).map(drop),
+        _ => decode_value::<(ETag, Vec<u8>)>(row).map(drop),
+    }
+}
