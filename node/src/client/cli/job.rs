@@ -9,7 +9,6 @@ use roost_model::job::JobId;
 use serde_json::{Value, json};
 
 use crate::client::service::{ServiceClient, TargetArgs};
-pub(super) use crate::output::value_text as text;
 use crate::output::{Table, json, say, tell, value_text};
 pub(super) use show::print_preview;
 
