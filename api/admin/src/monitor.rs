@@ -1,10 +1,12 @@
-//! The documents of monitoring: the feed of operations, consumer lag and the overview.
+//! The documents of monitoring: the feed of operations, connection history, consumer lag and the overview.
 
 mod feed;
+mod history;
 mod lag;
 mod overview;
 
-pub use feed::{Operation, OperationCredential, OperationPage, StreamPosition};
+pub use feed::{Operation, OperationPage, StreamPosition};
+pub use history::{ConnectionCredential, ConnectionRecord, ConnectionSuccessor};
 pub use lag::{ConsumerGroupLag, ConsumerLag, LagBasis, PartitionLag};
 pub use overview::{
     NodeOverview, Overview, PartitionOverview, RefusalCount, ReplicaOverview, ThrottleOverview,

@@ -1,5 +1,8 @@
 //! The documents of `GET /admin/events`.
 
+use std::collections::BTreeMap;
+
+use roost_model::feed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -8,7 +11,7 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct Operation {
     pub time: String,
-    /// IoT Hub's name of the category, such as `Connections`; `Audit` for operators' changes.
+    /// IoT Hub's name of the category, such as `Connections`; `Administrative` for operators' changes.
     pub category: String,
     /// For example `deviceDisconnect`, or `put policy`.
     pub operation: String,
@@ -25,18 +28,9 @@ pub struct Operation {
     /// The client's address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
-    /// The credential of a device.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub credential: Option<OperationCredential>,
-    /// The caller of a back end's or an operator's request, such as `policy iothubowner`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub by: Option<String>,
     /// Why it was refused, or why a connection ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What was changed, and the new values; never a secret.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub details: Option<String>,
     /// How long the connection or the request lasted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duration_ms: Option<u64>,
@@ -46,19 +40,32 @@ pub struct Operation {
     /// The id of the error in the node's log and in the client's answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tracking_id: Option<String>,
-    /// How many equal operations the record stands for, if more than one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub count: Option<u64>,
+    /// Further facts, such as `by` (the caller), `name` (what was changed), `details` and `result`; never a secret.
+    pub properties: BTreeMap<String, String>,
+    /// Operations of the same category and level before this one that were too many to record.
+    pub suppressed: u64,
 }
 
-/// How a device authenticated.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct OperationCredential {
-    /// `hub`, `device` or `module`.
-    pub scope: String,
-    /// For example `sas` or `x509`.
-    #[serde(rename = "type")]
-    pub kind: String,
+impl From<&feed::Operation> for Operation {
+    fn from(operation: &feed::Operation) -> Self {
+        Operation {
+            time: operation.time.to_iso(),
+            category: format!("{:?}", operation.category),
+            operation: operation.operation.clone(),
+            level: format!("{:?}", operation.level),
+            node: operation.node,
+            device_id: operation.device_id.clone(),
+            module_id: operation.module_id.clone(),
+            protocol: operation.protocol.clone(),
+            peer: operation.peer.clone(),
+            reason: operation.reason.clone(),
+            duration_ms: operation.duration_ms,
+            code: operation.code,
+            tracking_id: operation.tracking_id.clone(),
+            properties: operation.properties.clone(),
+            suppressed: operation.suppressed,
+        }
+    }
 }
 
 /// Records of the feed, the oldest first.
