@@ -21,6 +21,7 @@ mod hub;
 mod load;
 mod log;
 mod months;
+mod mqtt;
 mod problem;
 mod variables;
 
@@ -28,11 +29,10 @@ use std::path::{Path, PathBuf};
 
 use roost_actors::{FileStorage, Timings};
 use roost_amqp::AmqpConfig;
-use roost_cluster::{ClusterSettings, HubSettings, NewUnit, StorageConfig};
+use roost_cluster::{ClusterSettings, HubSettings, NewUnit, NodeSettings, StorageConfig};
 use roost_edge::{ProxyConfig, TlsSettings};
-use roost_http::HttpConfig;
+use roost_http::{DashboardConfig, HttpConfig};
 use roost_model::{HubConfiguration, Limits};
-use roost_mqtt::MqttConfig;
 use roost_sinks::RoutingConfig;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,7 @@ pub(crate) use example::EXAMPLE;
 pub(crate) use files::{DEFAULT_FILES_FOLDER, FilesConfig};
 pub(crate) use hub::HubConfig;
 pub(crate) use log::{LogConfig, LogFormat, directives};
+pub(crate) use mqtt::MqttSection;
 pub(crate) use variables::unknown as unknown_variables;
 
 /// Everything a node needs to know before it starts.
@@ -52,15 +53,19 @@ pub(crate) use variables::unknown as unknown_variables;
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeConfig {
     pub(crate) cluster: ClusterSettings,
+    #[serde(default)]
+    pub(crate) node: NodeSettings,
     pub(crate) storage: StorageConfig,
     pub(crate) hub: HubConfig,
     pub(crate) tls: TlsSettings,
     #[serde(default)]
-    pub(crate) mqtt: MqttConfig,
+    pub(crate) mqtt: MqttSection,
     #[serde(default)]
     pub(crate) amqp: AmqpConfig,
     #[serde(default)]
     pub(crate) https: HttpConfig,
+    #[serde(default)]
+    pub(crate) dashboard: DashboardConfig,
     /// Load balancers in front of the listeners.
     #[serde(default)]
     pub(crate) proxy: ProxyConfig,

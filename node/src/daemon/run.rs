@@ -13,39 +13,29 @@ mod deleted_hubs;
 mod files;
 mod full_disk;
 mod hub;
+mod listeners;
 mod metrics;
 mod probes;
 mod restore;
 
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
-use roost_actors::Hubs;
+use anyhow::Context;
 use roost_cluster::transport::tcp::TcpTransport;
-use roost_cluster::{Cluster, SystemClock};
-use roost_edge::Edge;
-use roost_http::{HttpState, WebSocketTunnels};
+use roost_cluster::{Cluster, ConsensusRuntime, LaunchOptions, SystemClock};
 use rustix::fs::Mode;
 use tokio_util::sync::CancellationToken;
 
-use crate::daemon::address_daemon::AddressDaemonClient;
 use crate::daemon::config::NodeConfig;
 use crate::daemon::instance::Instance;
-use crate::daemon::{owner_socket, telemetry};
+use crate::daemon::telemetry;
 use crate::policies::Policies;
 use crate::signals::Signals;
 
 use crate::daemon::stop_timeouts::{DRAIN_GRACE, HAND_OVER};
-use certificates::Certificates;
 use files::FileLimit;
+use listeners::Listeners;
 use probes::State;
-
-/// The listeners of a node; each resolves when it has ended.
-struct Listeners {
-    mqtt: roost_mqtt::ServerHandle,
-    amqp: roost_amqp::ServerHandle,
-    https: roost_http::ServerHandle,
-}
 
 /// Runs a node until it is told to stop.
 ///
@@ -79,7 +69,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     state.started(cluster.clone());
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
     let mut failed = cluster.failed();
-    let listeners = match listen(&config, &cluster, files, &shutdown) {
+    let listeners = match Listeners::start(&config, &cluster, files, &shutdown) {
         Ok(listeners) => listeners,
         Err(error) => {
             cluster.shutdown().await;
@@ -89,7 +79,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
             return Err(error);
         }
     };
-    let mut ended = tokio::spawn(ended(listeners));
+    let mut ended = tokio::spawn(listeners.ended());
 
     let outcome = tokio::select! {
         () = signals.stop() => Ok(()),
@@ -149,103 +139,20 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
         // Should the cluster not be formed yet after all, `roost policy recover` prints the owner's key.
         Some(_) | None => Policies::generate(),
     };
-    let transport = TcpTransport::bind(config.cluster.listen, &config.cluster.certificates)
+    let runtime = ConsensusRuntime::start(config.node.consensus_threads)
+        .context("cannot start the consensus threads")?;
+    let transport = runtime
+        .within(|| TcpTransport::bind(config.cluster.listen, &config.cluster.certificates))
         .with_context(|| format!("cannot listen for other nodes on {}", config.cluster.listen))?;
-    let cluster = Cluster::launch(
+    let cluster = Cluster::launch_with(
         config.cluster.clone(),
         &config.storage,
         Arc::new(transport),
         Arc::new(SystemClock),
         config.new_unit(policies),
+        LaunchOptions::default()
+            .runtime(runtime)
+            .zone(config.node.zone.clone()),
     );
     Ok(cluster.await?)
-}
-
-/// Brings up the layers above the cluster. Devices are let in at once: until the hub serves they
-/// are told to try again.
-fn listen(
-    config: &NodeConfig,
-    cluster: &Cluster,
-    files: FileLimit,
-    shutdown: &CancellationToken,
-) -> anyhow::Result<Listeners> {
-    let tls = config.tls.load()?;
-    let certificates = Certificates::new(cluster.clone(), tls.clone());
-    tokio::spawn(certificates.clone().follow(shutdown.child_token()));
-    tokio::spawn(certificates::measure_hub_certificates(cluster.clone()));
-    owner_socket::serve(&config.storage.dir, cluster, shutdown.child_token());
-    let sinks = Arc::new(roost_sinks::Sinks::new(config.routing.clone()));
-    let (timings, storage) = (config.sessions.clone(), config.file_storage());
-    let hubs = Hubs::start_with_files(
-        cluster.clone(),
-        timings,
-        Some(sinks.clone()),
-        Some(storage.clone()),
-    );
-    sinks.attach(&hubs);
-    let transfer_jobs = roost_http::run_transfer_jobs(hubs.clone());
-    tokio::spawn(shutdown.clone().run_until_cancelled_owned(transfer_jobs));
-    let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
-        .within(files.budget())
-        .behind(config.proxy.clone())
-        .presenting(tls.clone());
-    let mqtt = roost_mqtt::serve(
-        config.mqtt.clone(),
-        Arc::clone(tls.config()),
-        edge.clone(),
-        shutdown.child_token(),
-    )?;
-    let amqp = roost_amqp::serve(
-        config.amqp.clone(),
-        Arc::clone(tls.config()),
-        edge.clone(),
-        hubs.first().hub(),
-        shutdown.child_token(),
-    )?;
-    let sockets = [
-        ("mqtt", &config.mqtt.tunnel_socket),
-        ("AMQPWSB10", &config.amqp.tunnel_socket),
-        // Clients of Event Hubs for .NET and Go.
-        ("amqp", &config.amqp.tunnel_socket),
-    ];
-    let tunnels = sockets
-        .into_iter()
-        .filter_map(|(protocol, socket)| Some((protocol, socket.as_ref()?)))
-        .fold(WebSocketTunnels::new(), |tunnels, (protocol, socket)| {
-            tunnels.with(protocol, socket)
-        });
-    let state = HttpState {
-        edge,
-        hub: hubs.first().hub(),
-        admin: Arc::new(admin::NodeAdmin::new(
-            cluster.clone(),
-            certificates,
-            storage,
-        )),
-        tunnels,
-    };
-    let https = roost_http::serve(&config.https, tls.config(), state, shutdown.child_token())?;
-    tracing::info!(
-        mqtt = ?mqtt.addresses(),
-        amqp = ?amqp.addresses(),
-        https = ?https.addresses(),
-        "listening"
-    );
-    let bound = [mqtt.addresses(), amqp.addresses(), https.addresses()];
-    cluster.hold_addresses(Arc::new(AddressDaemonClient::new(
-        &config.addresses,
-        &bound,
-    )));
-    Ok(Listeners { mqtt, amqp, https })
-}
-
-/// Resolves when all listeners have ended as they were told to, or one has failed.
-async fn ended(listeners: Listeners) -> anyhow::Result<()> {
-    let mqtt = async { listeners.mqtt.stopped().await.context("MQTT") };
-    let amqp = async { listeners.amqp.stopped().await.context("AMQP") };
-    let https = async { listeners.https.finished().await.context("HTTPS") };
-    match tokio::try_join!(mqtt, amqp, https) {
-        Ok(((), (), ())) => Ok(()),
-        Err(error) => bail!("a listener has failed: {error:#}"),
-    }
 }

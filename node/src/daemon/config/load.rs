@@ -79,6 +79,10 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
             Err(error) => error,
         };
         let problem = Problem::of(error, &figment);
+        if let Some(text) = text_of_variable(&problem) {
+            figment = figment.merge(Serialized::default(&problem.path.join("."), text));
+            continue;
+        }
         let alone = problem.value.as_ref().filter(|value| {
             let wants_a_list = |wanted: &str| wanted.starts_with("a sequence");
             matches!(&problem.kind, Kind::InvalidType(_, wanted) if wants_a_list(wanted))
@@ -96,4 +100,13 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
         };
         figment = figment.merge(Serialized::default(&problem.path.join("."), list));
     }
+}
+
+/// The text of an environment variable that was taken for a number or a boolean where a string is required.
+fn text_of_variable(problem: &Problem) -> Option<String> {
+    let wants_text = matches!(&problem.kind, Kind::InvalidType(_, wanted) if wanted == "a string");
+    if !wants_text || !matches!(problem.value, Some(Value::Num(..) | Value::Bool(..))) {
+        return None;
+    }
+    std::env::var(variables::of(&problem.path.join("."))?).ok()
 }

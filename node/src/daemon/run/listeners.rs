@@ -1,0 +1,156 @@
+//! The layers above the cluster: the hubs' actors, the edge, their background tasks, and the listeners.
+
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use roost_actors::Hubs;
+use roost_cluster::Cluster;
+use roost_edge::Edge;
+use roost_http::{HttpState, WebSocketTunnels};
+use tokio_util::sync::CancellationToken;
+
+use super::admin::NodeAdmin;
+use super::certificates::{self, Certificates};
+use super::files::FileLimit;
+use crate::daemon::address_daemon::AddressDaemonClient;
+use crate::daemon::config::NodeConfig;
+use crate::daemon::owner_socket;
+
+/// The listeners of a node; each resolves when it has ended.
+pub(super) struct Listeners {
+    mqtt: roost_mqtt::ServerHandle,
+    amqp: roost_amqp::ServerHandle,
+    https: roost_http::ServerHandle,
+    dashboard: Option<roost_http::ServerHandle>,
+}
+
+impl Listeners {
+    /// Devices are let in at once: until the hub serves they are told to try again.
+    pub(super) fn start(
+        config: &NodeConfig,
+        cluster: &Cluster,
+        files: FileLimit,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<Self> {
+        let tls = config.tls.load()?;
+        let certificates = Certificates::new(cluster.clone(), tls.clone());
+        tokio::spawn(certificates.clone().follow(shutdown.child_token()));
+        tokio::spawn(certificates::measure_hub_certificates(cluster.clone()));
+        owner_socket::serve(&config.storage.dir, cluster, shutdown.child_token());
+        let (hubs, edge) = start_hubs(config, cluster, files);
+        let edge = edge.presenting(tls.clone());
+        start_background_tasks(&hubs, shutdown);
+
+        let (mqtt_config, mqtt_options) = config.mqtt.for_listener();
+        let mqtt = roost_mqtt::serve_with(
+            mqtt_config,
+            mqtt_options,
+            Arc::clone(tls.config()),
+            edge.clone(),
+            shutdown.child_token(),
+        )?;
+        let amqp = roost_amqp::serve(
+            config.amqp.clone(),
+            Arc::clone(tls.config()),
+            edge.clone(),
+            hubs.first().hub(),
+            shutdown.child_token(),
+        )?;
+        let admin = NodeAdmin::new(cluster.clone(), certificates, config.file_storage());
+        let state = HttpState {
+            edge,
+            hub: hubs.first().hub(),
+            admin: Arc::new(admin),
+            tunnels: tunnels(config),
+        };
+        let dashboard = roost_http::serve_dashboard(
+            &config.dashboard,
+            &config.https,
+            tls.config(),
+            state.clone(),
+            shutdown.child_token(),
+        );
+        let listeners = Self {
+            mqtt,
+            amqp,
+            dashboard: dashboard.context("dashboard")?,
+            https: roost_http::serve(&config.https, tls.config(), state, shutdown.child_token())?,
+        };
+        listeners.announce(config, cluster);
+        Ok(listeners)
+    }
+
+    /// Logs the addresses, and lets the cluster give this node floating IPs for them.
+    fn announce(&self, config: &NodeConfig, cluster: &Cluster) {
+        let plaintext = self.mqtt.plaintext_addresses();
+        let dashboard = self.dashboard.as_ref().map(|handle| handle.addresses());
+        tracing::info!(
+            mqtt = ?self.mqtt.addresses(),
+            amqp = ?self.amqp.addresses(),
+            https = ?self.https.addresses(),
+            mqtt_plaintext = (!plaintext.is_empty()).then(|| tracing::field::debug(plaintext)),
+            dashboard = dashboard.map(tracing::field::debug),
+            "listening"
+        );
+        let bound = [
+            self.mqtt.addresses(),
+            self.amqp.addresses(),
+            self.https.addresses(),
+        ];
+        let daemon = AddressDaemonClient::new(&config.addresses, &bound);
+        cluster.hold_addresses(Arc::new(daemon));
+    }
+
+    /// Resolves when all listeners have ended as they were told to, or one has failed.
+    pub(super) async fn ended(self) -> anyhow::Result<()> {
+        let mqtt = async { self.mqtt.stopped().await.context("MQTT") };
+        let amqp = async { self.amqp.stopped().await.context("AMQP") };
+        let https = async { self.https.finished().await.context("HTTPS") };
+        let dashboard = async {
+            match self.dashboard {
+                Some(dashboard) => dashboard.finished().await.context("dashboard"),
+                None => Ok(()),
+            }
+        };
+        match tokio::try_join!(mqtt, amqp, https, dashboard) {
+            Ok(((), (), (), ())) => Ok(()),
+            Err(error) => bail!("a listener has failed: {error:#}"),
+        }
+    }
+}
+
+fn start_hubs(config: &NodeConfig, cluster: &Cluster, files: FileLimit) -> (Hubs, Edge) {
+    let sinks = Arc::new(roost_sinks::Sinks::new(config.routing.clone()));
+    let hubs = Hubs::start_with_files(
+        cluster.clone(),
+        config.sessions.clone(),
+        Some(sinks.clone()),
+        Some(config.file_storage()),
+    );
+    sinks.attach(&hubs);
+    let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
+        .within(files.budget())
+        .behind(config.proxy.clone());
+    (hubs, edge)
+}
+
+fn start_background_tasks(hubs: &Hubs, shutdown: &CancellationToken) {
+    let transfer_jobs = roost_http::run_transfer_jobs(hubs.clone());
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(transfer_jobs));
+}
+
+/// The sockets to which HTTPS hands WebSockets, by their subprotocols.
+fn tunnels(config: &NodeConfig) -> WebSocketTunnels {
+    let sockets = [
+        ("mqtt", &config.mqtt.tunnel_socket),
+        ("AMQPWSB10", &config.amqp.tunnel_socket),
+        // Clients of Event Hubs for .NET and Go.
+        ("amqp", &config.amqp.tunnel_socket),
+    ];
+    sockets
+        .into_iter()
+        .filter_map(|(protocol, socket)| Some((protocol, socket.as_ref()?)))
+        .fold(WebSocketTunnels::new(), |tunnels, (protocol, socket)| {
+            tunnels.with(protocol, socket)
+        })
+}
