@@ -252,3 +252,35 @@ fn append(path: &Path, lines: &[u8]) -> io::Result<()> {
     file.write_all(lines)?;
     file.sync_all()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// The log is the process's, so the test runs itself in another one.
+    #[test]
+    fn the_lines_before_a_panic_are_written_ahead_of_its_message() {
+        const CHILD: &str = "LOG_TEST_CHILD";
+        if std::env::var_os(CHILD).is_some() {
+            // Forgotten, so that the hook alone writes the lines.
+            std::mem::forget(Log::start(&LogConfig::default()).unwrap());
+            (0..5_000).for_each(|number| tracing::info!(target: AUDIT, number, "a change"));
+            panic!("the last word");
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let output = || OpenOptions::new().append(true).open(file.path()).unwrap();
+        let status = Command::new(std::env::current_exe().unwrap())
+            .args(["--nocapture", "the_lines_before_a_panic_are_written"])
+            .env(CHILD, "1")
+            .env_remove(EnvFilter::DEFAULT_ENV)
+            .stdout(output())
+            .stderr(output())
+            .status();
+        assert!(!status.unwrap().success());
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        let (before, _) = text.split_once("the last word").unwrap();
+        assert_eq!(before.matches("a change").count(), 5_000);
+    }
+}
