@@ -1,10 +1,14 @@
 //! The documents of monitoring: the feed of operations, connection history, consumer lag and the overview.
 
+mod connection;
 mod feed;
 mod history;
 mod lag;
 mod overview;
 
+pub use connection::{
+    Connection, ConnectionEnding, ConnectionSession, ConnectionTrouble, SessionAuthentication,
+};
 pub use feed::{Operation, OperationPage, StreamPosition};
 pub use history::{ConnectionCredential, ConnectionRecord, ConnectionSuccessor};
 pub use lag::{ConsumerGroupLag, ConsumerLag, LagBasis, PartitionLag};
