@@ -12,6 +12,8 @@ use crate::seat::Seat;
 pub(crate) struct Connection {
     pub(crate) client: Client,
     pub(crate) topic: String,
+    /// The position of its seat.
+    pub(crate) number: usize,
 }
 
 /// Connects every seat, `rate` per second, with room for `window` unacknowledged messages each.
@@ -27,7 +29,7 @@ pub(crate) async fn connect_all(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut pending = JoinSet::new();
     let mut connections = Vec::with_capacity(seats.len());
-    for mut seat in seats {
+    for (number, mut seat) in seats.into_iter().enumerate() {
         ticks.tick().await;
         seat.options.window = window;
         pending.spawn(async move {
@@ -36,6 +38,7 @@ pub(crate) async fn connect_all(
             Ok::<_, anyhow::Error>(Connection {
                 client,
                 topic: seat.topic,
+                number,
             })
         });
         while let Some(connected) = pending.try_join_next() {

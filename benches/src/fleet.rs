@@ -7,7 +7,6 @@
 //!  workers: processes of one thread ─► AMQP gateways of 1,000 devices │ MQTT sockets │ devices that only connect
 //! ```
 
-mod cluster;
 mod failure;
 mod goals;
 pub(crate) mod options;

@@ -1,8 +1,10 @@
+use anyhow::ensure;
+use roost_mqtt::client::QoS;
 use tokio::io::AsyncReadExt;
 
-use crate::connect::connect_all;
+use crate::connect::{Connection, connect_all};
 use crate::options::Idle;
-use crate::seat::Seat;
+use crate::seat::{Seat, fill};
 
 /// Connects, says `ready`, and holds the connections until standard input closes.
 ///
@@ -14,6 +16,11 @@ pub(crate) async fn run(options: &Idle) -> anyhow::Result<()> {
     println!("registered");
     wait_for_line().await?;
     let connections = connect_all(seats, options.broker.connect_rate, 1).await?;
+    let subscribed = connections
+        .iter()
+        .filter(|_| !options.filter.is_empty())
+        .map(|connection| subscribe(connection, options));
+    futures::future::try_join_all(subscribed).await?;
     println!("ready");
     wait_for_line().await?;
     let lost = futures::future::join_all(connections.iter().map(|connection| async {
@@ -24,6 +31,26 @@ pub(crate) async fn run(options: &Idle) -> anyhow::Result<()> {
     }));
     let lost = lost.await.into_iter().filter(|lost| *lost).count();
     println!("lost {lost}");
+    Ok(())
+}
+
+async fn subscribe(connection: &Connection, options: &Idle) -> anyhow::Result<()> {
+    let filters = Vec::from_iter(
+        options
+            .filter
+            .iter()
+            .map(|filter| fill(filter, connection.number)),
+    );
+    let wanted = Vec::from_iter(
+        filters
+            .iter()
+            .map(|filter| (filter.as_str(), QoS::AtLeastOnce)),
+    );
+    let granted = connection.client.subscribe(&wanted).await?;
+    ensure!(
+        granted.iter().all(Option::is_some),
+        "{filters:?} were granted {granted:?}"
+    );
     Ok(())
 }
 

@@ -12,6 +12,7 @@
 
 mod amqp;
 mod closed_loop;
+mod cluster;
 mod commands;
 mod connect;
 mod etcd;
@@ -27,8 +28,11 @@ mod pacer;
 mod process;
 mod provision;
 mod publish;
+mod refusals;
+mod register;
 mod report;
 mod seat;
+mod shares;
 mod subscriber;
 mod targets;
 mod twins;
@@ -51,6 +55,9 @@ async fn main() -> anyhow::Result<()> {
         Action::AmqpRead(options) => amqp::read(&options).await,
         Action::Fleet(options) => Box::pin(fleet::run(&options)).await,
         Action::FleetWorker => fleet::work().await,
+        Action::Refusals(options) => refusals::run(&options).await,
+        Action::Register(options) => register::run(&options).await,
+        Action::Shares(options) => Box::pin(shares::run(&options)).await,
         Action::Etcd(options) => etcd::run(&options).await,
     }
 }

@@ -36,6 +36,12 @@ pub(crate) enum Action {
     /// Make the longest requests that the limits allow, and measure what they cost and what other clients of
     /// the node notice.
     Neighbours(Neighbours),
+    /// Connect again and again with credentials that are refused, and measure the refusals.
+    Refusals(Refusals),
+    /// Register enrolled devices over MQTT, each with a full TLS handshake.
+    Register(Register),
+    /// Set a rate limit for a hub, shift the load between its nodes, kill one, and measure what is admitted.
+    Shares(Shares),
     /// Attach a large fleet to the cluster of `roost dev`, let something happen to it, and measure what the devices
     /// notice. Exits with 1 if a goal is missed.
     Fleet(Fleet),
@@ -57,10 +63,13 @@ pub(crate) struct Broker {
     /// TLS to the plain broker, whose certificate this PEM file vouches for.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
+    /// Speak plain MQTT to the hub, with the client id as user name and this password. The devices must exist.
+    #[arg(long, requires = "hub")]
+    pub(crate) password: Option<String>,
     /// Client id, and device id at a hub; {n} is the connection's number.
     #[arg(long, default_value = "load-{n}")]
     pub(crate) client_id: String,
-    /// Topic at a plain broker.
+    /// Topic at a plain broker, or with --password.
     #[arg(long, default_value = "load/{n}")]
     pub(crate) topic: String,
     /// Connections.
@@ -85,8 +94,9 @@ pub(crate) struct Publish {
     #[arg(long, conflicts_with_all = ["rate", "window"])]
     pub(crate) visits: bool,
     /// Hold one QoS 1 subscriber with a persistent session on this filter: brokers that store nothing
-    /// for nobody have something to do then.
-    #[arg(long, value_name = "FILTER", conflicts_with = "hub")]
+    /// for nobody have something to do then. At a hub it needs --password, and is the device
+    /// `load-subscriber`.
+    #[arg(long, value_name = "FILTER")]
     pub(crate) subscriber: Option<String>,
     #[command(flatten)]
     pub(crate) run: Run,
@@ -227,6 +237,49 @@ pub(crate) struct Neighbours {
 pub(crate) struct Idle {
     #[command(flatten)]
     pub(crate) broker: Broker,
+    /// Subscribe each connection to this filter, in which {n} is its number; may be given several times.
+    #[arg(long)]
+    pub(crate) filter: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Refusals {
+    #[command(flatten)]
+    pub(crate) broker: Broker,
+    #[command(flatten)]
+    pub(crate) run: Run,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Register {
+    /// `dev.json` of a hub that `roost dev` serves, with the enrollments d0, d1, …
+    #[arg(long, value_name = "FILE")]
+    pub(crate) hub: PathBuf,
+    /// The key of all these enrollments, as base64.
+    #[arg(long)]
+    pub(crate) key: String,
+    /// The number of the first device.
+    #[arg(long, default_value_t = 0)]
+    pub(crate) first: usize,
+    /// Devices, each of which registers once.
+    #[arg(long, default_value_t = 1_000, value_parser = at_least_one)]
+    pub(crate) devices: usize,
+    /// Registrations that are under way at the same time.
+    #[arg(long, short = 'c', default_value_t = 100, value_parser = at_least_one)]
+    pub(crate) connections: usize,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Shares {
+    /// Folder of a running `roost dev` with three nodes.
+    #[arg(long, value_name = "DIR", default_value = "roost-data")]
+    pub(crate) data: PathBuf,
+    /// Reads of the registry that the hub is to admit in a second.
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(10..))]
+    pub(crate) limit: u32,
+    /// How long to measure each phase, after the two seconds in which the nodes may adapt.
+    #[arg(long, default_value = "5", value_parser = seconds)]
+    pub(crate) seconds: Duration,
 }
 
 fn at_least_one(text: &str) -> Result<usize, String> {

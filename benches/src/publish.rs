@@ -1,6 +1,6 @@
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use tokio::task::JoinSet;
 
 use crate::connect::{Connection, connect_all};
@@ -17,6 +17,11 @@ use crate::{closed_loop, open_loop, visits};
 /// # Errors
 /// A connection cannot be made. Connections that break later stand in the report.
 pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
+    let broker = &options.broker;
+    ensure!(
+        options.subscriber.is_none() || broker.hub.is_none() || broker.password.is_some(),
+        "--subscriber at a hub needs --password: only plain devices subscribe to topics"
+    );
     let seats = Seat::all(&options.broker).await?;
     let subscriber = match &options.subscriber {
         None => None,

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::measurement::Measurement;
 use crate::options::Run;
+use crate::subscriber::Delivered;
 
 /// What a run found; one line of JSON, or a table.
 #[derive(Debug, Serialize)]
@@ -31,6 +32,8 @@ pub(crate) struct Report {
     max_us: u64,
     /// What the durable subscriber received, if there was one.
     delivered: Option<u64>,
+    /// The same from its first message to its last.
+    delivered_per_second: Option<f64>,
     errors: usize,
     first_error: Option<String>,
 }
@@ -42,7 +45,7 @@ impl Report {
         rate: Option<u32>,
         measured: &Measurement,
         connecting: Duration,
-        delivered: Option<u64>,
+        delivered: Option<Delivered>,
     ) -> Self {
         let seconds = run.seconds.as_secs_f64();
         let acked = measured.latency.len();
@@ -62,7 +65,10 @@ impl Report {
             p50_us: measured.latency.value_at_quantile(0.50),
             p99_us: measured.latency.value_at_quantile(0.99),
             max_us: measured.latency.max(),
-            delivered,
+            delivered: delivered.map(|delivered| delivered.messages),
+            delivered_per_second: delivered.map(|delivered| {
+                delivered.messages as f64 / delivered.span.as_secs_f64().max(1e-3)
+            }),
             errors: measured.errors.len(),
             first_error: measured.errors.first().cloned(),
         }

@@ -1,3 +1,5 @@
+use std::net::SocketAddr;
+
 use anyhow::{Context, anyhow};
 use roost_chaos::harness::{DevFile, Trust};
 use roost_mqtt::client::{ConnectOptions, Tls};
@@ -34,6 +36,22 @@ impl Seat {
         let targets = Targets::new(addresses).map_err(|error| anyhow!(error))?;
         let trust = Trust::from_pem(&hub.trust()?)?;
         let names = (0..broker.connections).map(|number| fill(&broker.client_id, number));
+        if let Some(password) = &broker.password {
+            let seat = |(number, name): (usize, String)| {
+                let address = targets.of(number);
+                let options = ConnectOptions {
+                    tls: Some(tls(&trust, address)),
+                    username: Some(name.clone()),
+                    password: Some(password.clone()),
+                    ..ConnectOptions::new(address.to_string(), name)
+                };
+                Self {
+                    options,
+                    topic: fill(&broker.topic, number),
+                }
+            };
+            return Ok(names.enumerate().map(seat).collect());
+        }
         let devices = provision::devices(hub, names).await?;
         let seat = |(number, device)| {
             let options = trust.options(targets.of(number), device);
@@ -58,10 +76,7 @@ impl Seat {
             let address = targets.of(number);
             let mut options =
                 ConnectOptions::new(address.to_string(), fill(&broker.client_id, number));
-            options.tls = trust.as_ref().map(|trust| Tls {
-                config: trust.config(),
-                server_name: address.ip().into(),
-            });
+            options.tls = trust.as_ref().map(|trust| tls(trust, address));
             Self {
                 options,
                 topic: fill(&broker.topic, number),
@@ -71,6 +86,13 @@ impl Seat {
     }
 }
 
-fn fill(template: &str, number: usize) -> String {
+fn tls(trust: &Trust, address: SocketAddr) -> Tls {
+    Tls {
+        config: trust.config(),
+        server_name: address.ip().into(),
+    }
+}
+
+pub(crate) fn fill(template: &str, number: usize) -> String {
     template.replace("{n}", &number.to_string())
 }

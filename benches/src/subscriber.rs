@@ -1,8 +1,8 @@
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
+use parking_lot::Mutex;
 use roost_mqtt::client::{Client, QoS};
 use tokio::time::{Instant, sleep};
 
@@ -15,7 +15,15 @@ const FAREWELL: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(crate) struct Subscriber {
     client: Client,
-    delivered: Arc<AtomicU64>,
+    delivered: Arc<Mutex<Delivered>>,
+}
+
+/// What a subscriber has received.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Delivered {
+    pub(crate) messages: u64,
+    /// From the first message to the last.
+    pub(crate) span: Duration,
 }
 
 impl Subscriber {
@@ -26,6 +34,7 @@ impl Subscriber {
     pub(crate) async fn connect(seat: &Seat, filter: &str) -> anyhow::Result<Self> {
         let mut options = seat.options.clone();
         options.client_id = "load-subscriber".to_owned();
+        options.username = options.username.map(|_| options.client_id.clone());
         options.clean_session = false;
         options.message_queue = 65_536;
         let client = Client::connect(options).await?;
@@ -34,28 +43,31 @@ impl Subscriber {
             granted == [Some(QoS::AtLeastOnce)],
             "{filter} was granted {granted:?}"
         );
-        let delivered = Arc::new(AtomicU64::new(0));
+        let delivered = Arc::new(Mutex::new(Delivered::default()));
         let (reader, counter) = (client.clone(), Arc::clone(&delivered));
         tokio::spawn(async move {
+            let mut first = None;
             while reader.next_message().await.is_some() {
-                counter.fetch_add(1, Ordering::Relaxed);
+                let mut delivered = counter.lock();
+                delivered.messages += 1;
+                delivered.span = first.get_or_insert_with(Instant::now).elapsed();
             }
         });
         Ok(Self { client, delivered })
     }
 
-    /// Waits a little for what is under way and gives the number of delivered messages. The
+    /// Waits a little for what is under way and gives what was delivered. The
     /// subscription is taken back, so that a later run finds no backlog.
     ///
     /// # Errors
     /// The connection has broken.
-    pub(crate) async fn finish(self, expected: u64, filter: &str) -> anyhow::Result<u64> {
+    pub(crate) async fn finish(self, expected: u64, filter: &str) -> anyhow::Result<Delivered> {
         let deadline = Instant::now() + FAREWELL;
-        while self.delivered.load(Ordering::Relaxed) < expected && Instant::now() < deadline {
+        while self.delivered.lock().messages < expected && Instant::now() < deadline {
             sleep(Duration::from_millis(10)).await;
         }
         self.client.unsubscribe(&[filter]).await?;
         self.client.disconnect().await;
-        Ok(self.delivered.load(Ordering::Relaxed))
+        Ok(*self.delivered.lock())
     }
 }

@@ -7,8 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Both keys of every device.
-pub(super) const KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 /// Devices of one gateway.
 pub(super) const GATEWAY_SIZE: usize = 1_000;
 /// Reasons that are told apart.
@@ -109,10 +107,6 @@ pub(super) struct Counts {
     pub(super) waits: BTreeMap<u64, u64>,
     /// Why connections and links ended or were refused.
     pub(super) reasons: BTreeMap<String, u64>,
-}
-
-pub(super) fn device_name(number: usize) -> String {
-    format!("d{number}")
 }
 
 impl Counts {

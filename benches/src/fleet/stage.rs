@@ -7,11 +7,11 @@ use anyhow::ensure;
 use roost_chaos::harness::from_now;
 use tokio::time::sleep;
 
-use super::cluster::Cluster;
 use super::goals::Goals;
 use super::options::{Fleet, Scenario, Transport};
 use super::protocol::{Assignment, Counts, Gauges, Load, Role, Temporary};
 use super::workers::Workers;
+use crate::cluster::Cluster;
 
 /// The policy that `deleted-policy` deletes.
 pub(super) const POLICY: &str = "load-fleet";

@@ -13,8 +13,9 @@ use rustls::ClientConfig;
 use rustls::client::Resumption;
 use tokio::sync::{Semaphore, watch};
 
+use crate::cluster::KEY;
 use crate::fleet::protocol::{
-    Affected, Assignment, Counts, GATEWAY_SIZE, Gauges, KEY, Orders, Report, Role,
+    Affected, Assignment, Counts, GATEWAY_SIZE, Gauges, Orders, Report, Role,
 };
 use crate::publish::payload;
 use crate::targets::Targets;

@@ -15,7 +15,8 @@ use tokio::time::timeout;
 
 use super::connection::Connection;
 use super::shared::{Offer, Shared, SlotState};
-use crate::fleet::protocol::{Temporary, device_name};
+use crate::cluster::device_name;
+use crate::fleet::protocol::Temporary;
 
 /// Unacknowledged messages of a device.
 const WINDOW: usize = 16;

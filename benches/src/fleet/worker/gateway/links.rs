@@ -15,7 +15,7 @@ use roost_chaos::harness::amqp::frames;
 use tokio::time::Instant;
 
 use super::frame;
-use crate::fleet::protocol::device_name;
+use crate::cluster::device_name;
 use crate::fleet::worker::connection::Connection;
 use crate::fleet::worker::shared::Offer;
 

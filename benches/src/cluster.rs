@@ -14,9 +14,11 @@ use rustix::process::{Pid, kill_process};
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::protocol::{KEY, device_name};
 use crate::process::Process;
 use crate::targets::Targets;
+
+/// Both keys of every imported device.
+pub(crate) const KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 /// For a node to stop or to serve, also under a waiting fleet.
 const NODE_PATIENCE: Patience = Patience::seconds(120);
@@ -26,7 +28,7 @@ const IMPORT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A cluster on this machine. Nodes are named by their index.
 #[derive(Debug)]
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     folder: PathBuf,
     file: DevFile,
     /// The program that the nodes run.
@@ -37,10 +39,10 @@ pub(super) struct Cluster {
 
 /// A paused node, which goes on when this is dropped.
 #[derive(Debug)]
-pub(super) struct Paused(Process);
+pub(crate) struct Paused(Process);
 
 impl Cluster {
-    pub(super) fn open(folder: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn open(folder: &Path) -> anyhow::Result<Self> {
         let folder = std::path::absolute(folder)?;
         let file =
             DevFile::read(&folder).context("--data must be the folder of a running `roost dev`")?;
@@ -64,11 +66,11 @@ impl Cluster {
         Ok(cluster)
     }
 
-    pub(super) fn nodes(&self) -> Range<usize> {
+    pub(crate) fn nodes(&self) -> Range<usize> {
         0..self.file.nodes.len()
     }
 
-    pub(super) fn id(&self, node: usize) -> u64 {
+    pub(crate) fn id(&self, node: usize) -> u64 {
         self.file.nodes[node].id
     }
 
@@ -78,7 +80,7 @@ impl Cluster {
 
     /// The process that holds the lock of the node's data folder. The number in a file that is not locked may be
     /// another program's by now.
-    pub(super) fn process(&self, node: usize) -> Option<Process> {
+    pub(crate) fn process(&self, node: usize) -> Option<Process> {
         let file = File::open(self.path(node, "/roost.pid")).ok()?;
         let Err(TryLockError::WouldBlock) = file.try_lock_shared() else {
             return None;
@@ -91,13 +93,13 @@ impl Cluster {
             .map(Process)
     }
 
-    pub(super) fn running(&self, node: usize) -> anyhow::Result<Process> {
+    pub(crate) fn running(&self, node: usize) -> anyhow::Result<Process> {
         let process = self.process(node);
         process.with_context(|| format!("node {} does not run", self.id(node)))
     }
 
     /// Resident bytes of each node; 0 for one that does not run.
-    pub(super) fn memory(&self) -> Vec<u64> {
+    pub(crate) fn memory(&self) -> Vec<u64> {
         let resident = |node| self.process(node)?.resident().ok();
         self.nodes()
             .map(|node| resident(node).unwrap_or(0))
@@ -105,7 +107,7 @@ impl Cluster {
     }
 
     /// Processor time of each node's present process.
-    pub(super) fn cpu_times(&self) -> Vec<Duration> {
+    pub(crate) fn cpu_times(&self) -> Vec<Duration> {
         let time = |node| self.process(node)?.cpu_time().ok();
         self.nodes()
             .map(|node| time(node).unwrap_or_default())
@@ -113,31 +115,31 @@ impl Cluster {
     }
 
     /// Processor time of all nodes since [`Cluster::cpu_times`] gave `before`.
-    pub(super) fn cpu_since(&self, before: &[Duration]) -> Duration {
+    pub(crate) fn cpu_since(&self, before: &[Duration]) -> Duration {
         let pairs = self.cpu_times().into_iter().zip(before);
         pairs
             .map(|(now, before)| now.checked_sub(*before).unwrap_or(now))
             .sum()
     }
 
-    pub(super) fn log_bytes(&self, node: usize) -> u64 {
+    pub(crate) fn log_bytes(&self, node: usize) -> u64 {
         self.path(node, ".log")
             .metadata()
             .map_or(0, |log| log.len())
     }
 
-    pub(super) fn signal(&self, node: usize, signal: Signal) -> anyhow::Result<()> {
+    pub(crate) fn signal(&self, node: usize, signal: Signal) -> anyhow::Result<()> {
         send(self.running(node)?, signal)
     }
 
-    pub(super) fn pause(&self, node: usize) -> anyhow::Result<Paused> {
+    pub(crate) fn pause(&self, node: usize) -> anyhow::Result<Paused> {
         let process = self.running(node)?;
         send(process, Signal::STOP)?;
         Ok(Paused(process))
     }
 
     /// Starts a node again, once its process has exited. It outlives this program; `roost dev` adopts it.
-    pub(super) async fn start(&self, node: usize) -> anyhow::Result<()> {
+    pub(crate) async fn start(&self, node: usize) -> anyhow::Result<()> {
         until("the exit of a node", NODE_PATIENCE, async || {
             match self.process(node) {
                 Some(_) => Err("it runs"),
@@ -161,17 +163,22 @@ impl Cluster {
         Ok(())
     }
 
+    /// The hub's owner at a node.
+    pub(crate) fn owner_at(&self, node: usize) -> anyhow::Result<ServiceClient> {
+        ServiceClient::owner(&self.file, &self.file.nodes[node])
+    }
+
     fn probes(&self, node: usize) -> anyhow::Result<Probes> {
         Probes::at(self.file.nodes[node].metrics_address())
     }
 
-    pub(super) async fn until_ready(&self, node: usize) -> anyhow::Result<()> {
+    pub(crate) async fn until_ready(&self, node: usize) -> anyhow::Result<()> {
         let ready = self.probes(node)?.until_ready(NODE_PATIENCE).await;
         ready.with_context(|| format!("node {}", self.id(node)))
     }
 
     /// Connections that the first node's limit of open files allows.
-    pub(super) async fn connections_allowed(&self) -> anyhow::Result<usize> {
+    pub(crate) async fn connections_allowed(&self) -> anyhow::Result<usize> {
         Ok(self
             .probes(0)?
             .metric("roost_connection_files_allowed")
@@ -179,7 +186,7 @@ impl Cluster {
     }
 
     /// Runs a command of `roost` against this cluster, and returns its output.
-    pub(super) async fn command(&self, arguments: &[&str]) -> anyhow::Result<String> {
+    pub(crate) async fn command(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let output = Command::new(&self.binary)
             .args(arguments)
             .env("ROOST_DATA", &self.folder)
@@ -199,7 +206,7 @@ impl Cluster {
     }
 
     /// Creates or replaces a policy for devices, and returns its connection string.
-    pub(super) async fn put_policy(&self, name: &str) -> anyhow::Result<String> {
+    pub(crate) async fn put_policy(&self, name: &str) -> anyhow::Result<String> {
         let (path, rights) = (
             format!("/admin/policies/{name}"),
             serde_json::json!({ "rights": "DeviceConnect" }),
@@ -215,7 +222,7 @@ impl Cluster {
     }
 
     /// Moves the hub to these nodes, and waits until it is there.
-    pub(super) async fn move_hub(&self, nodes: Range<usize>) -> anyhow::Result<()> {
+    pub(crate) async fn move_hub(&self, nodes: Range<usize>) -> anyhow::Result<()> {
         let hub: Value = self.owner.call(Method::GET, "/admin/hub", None).await?;
         let name = hub["name"].as_str().context("a hub without a name")?;
         let ids = Vec::from_iter(nodes.map(|node| self.id(node).to_string())).join(",");
@@ -225,7 +232,7 @@ impl Cluster {
     }
 
     /// Imports the first `count` devices, apart from batches whose last device is there from an earlier run.
-    pub(super) async fn import(&self, count: usize) -> anyhow::Result<()> {
+    pub(crate) async fn import(&self, count: usize) -> anyhow::Result<()> {
         let default_limit = roost_model::Limits::default().max_identities;
         if count as u64 + 1_000 > default_limit {
             self.command(&[
@@ -271,7 +278,7 @@ impl Cluster {
     }
 
     /// Events that the hub has stored since it was created.
-    pub(super) async fn events(&self) -> anyhow::Result<u64> {
+    pub(crate) async fn events(&self) -> anyhow::Result<u64> {
         until(
             "the ends of the partitions",
             Patience::seconds(60),
@@ -287,11 +294,11 @@ impl Cluster {
     }
 
     /// The leader of the meta group, and the sum of the partitions' terms, which each election raises.
-    pub(super) async fn leadership(&self) -> anyhow::Result<(Option<u64>, u64)> {
+    pub(crate) async fn leadership(&self) -> anyhow::Result<(Option<u64>, u64)> {
         let mut terms = std::collections::BTreeMap::new();
         let mut meta_leader = None;
-        for node in &self.file.nodes {
-            let status = ServiceClient::owner(&self.file, node)?.cluster().await?;
+        for node in self.nodes() {
+            let status = self.owner_at(node)?.cluster().await?;
             meta_leader = meta_leader.or(status.meta_leader);
             for partition in status.partitions {
                 let term: &mut u64 = terms.entry(partition.id).or_default();
@@ -307,6 +314,10 @@ impl Drop for Paused {
         // It fails only if somebody has killed the node meanwhile.
         let _ = send(self.0, Signal::CONT);
     }
+}
+
+pub(crate) fn device_name(number: usize) -> String {
+    format!("d{number}")
 }
 
 fn send(Process(pid): Process, signal: Signal) -> anyhow::Result<()> {

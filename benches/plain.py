@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+"""Measures plain MQTT: against the Azure dialect and other brokers, idle, and under a wave of wrong passwords."""
+
+import base64
+import hashlib
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from statistics import median
+
+from dev_hub import DevHub, load, new_hub, parse_arguments, print_head, print_row
+from side_by_side.processes import resident_bytes
+from side_by_side.systems import all_systems
+
+PASSWORD = "bench-password"
+PLAIN = ["--password", PASSWORD, "--client-id", "plain-{n}", "--topic", "plain-{n}/data"]
+# Rounds of PBKDF2 for a password that the hub generates, and for one that somebody chooses.
+GENERATED_ROUNDS, CHOSEN_ROUNDS = 101, 10_000
+
+
+def create(hub: DevHub, names: list[str], profile: str, rounds: int) -> None:
+    """Imports devices as from a password file of mosquitto."""
+    salt = bytes(range(12))
+    digest = hashlib.pbkdf2_hmac("sha512", PASSWORD.encode(), salt, rounds)
+    stored = f"$7${rounds}${base64.b64encode(salt).decode()}${base64.b64encode(digest).decode()}"
+    file = hub.system.folder / "passwords"
+    file.write_text("".join(f"{name}:{stored}\n" for name in names))
+    hub.roost("import", "--mosquitto-passwords", str(file), "--profile", profile)
+
+
+def create_devices(hub: DevHub, count: int) -> None:
+    create(hub, [f"plain-{number}" for number in range(count)], "device", GENERATED_ROUNDS)
+
+
+def duration(quick: bool) -> list[str]:
+    return ["--warm-up", "0.5", "--seconds", "2"] if quick else ["--seconds", "5"]
+
+
+def dialects(binaries: Path, quick: bool) -> None:
+    print_head("connections × window", "Azure dialect, msg/s", "plain", "plain against Azure")
+    with new_hub(binaries) as hub:
+        create_devices(hub, 50)
+        for window in (1, 16):
+            command = ["publish", "--json", *hub.target, "-c", "50", "-w", str(window), *duration(quick)]
+            rates: dict[bool, list[float]] = {False: [], True: []}
+            for is_plain in [False, True, True, False] * (1 if quick else 2):
+                rates[is_plain].append(load(binaries, *command, *(PLAIN if is_plain else []))["acked_per_second"])
+            azure, plain = median(rates[False]), median(rates[True])
+            print_row(f"50 × {window}", f"{azure:,.0f}", f"{plain:,.0f}", f"{plain / azure:.2f}")
+
+
+def delivered(binaries: Path, quick: bool) -> None:
+    command = ["publish", "--json", "-c", "500", "-w", "16", *duration(quick)]
+    with new_hub(binaries) as hub:
+        create_devices(hub, 500)
+        create(hub, ["load-subscriber"], "backend", GENERATED_ROUNDS)
+        own = load(binaries, *command, *hub.target, *PLAIN, "--subscriber", "+/data")
+    reports = {"Roost, 3 nodes, TLS": own}
+    for peer in all_systems(binaries / "roost"):
+        if peer.name.startswith("NATS") or (peer.name.startswith("mosquitto") and peer.transport == "TLS"):
+            peer.start()
+            try:
+                reports[f"{peer.name}, {peer.transport}"] = load(binaries, *command, *peer.target, *peer.subscriber)
+            finally:
+                peer.stop()
+    print_head("500 × 16 to one subscriber", "acked/s", "delivered/s", "delivered of acked", "Roost against it")
+    for name, report in reports.items():
+        rate, part = report["delivered_per_second"], report["delivered"] / report["acked_in_all"]
+        ratio = f"{own['delivered_per_second'] / rate:.2f}"
+        print_row(name, f"{report['acked_per_second']:,.0f}", f"{rate:,.0f}", f"{part:.0%}", ratio)
+
+
+def idle(binaries: Path, quick: bool) -> None:
+    devices, settle_seconds = (3_000, 18) if quick else (5_000, 40)
+    filters = [word for name in ("set", "command/#", "+/get") for word in ("--filter", f"plain-{{n}}/{name}")]
+    with new_hub(binaries) as hub:
+        create_devices(hub, devices)
+        command = [str(binaries / "roost-load"), "idle", *hub.target, *PLAIN, "-c", str(devices), *filters]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1) as holder:
+
+            def expect(line: str, answer: bool) -> None:
+                assert holder.stdin and holder.stdout
+                if answer:
+                    holder.stdin.write("\n")
+                if holder.stdout.readline().strip() != line:
+                    raise SystemExit(f"{devices} idle connections cannot be held")
+
+            expect("registered", answer=False)
+            before = resident_bytes(hub.system.pids())
+            expect("ready", answer=True)
+            time.sleep(settle_seconds)
+            growth = resident_bytes(hub.system.pids()) - before
+            expect("lost 0", answer=True)
+    print_head("idle plain devices with three filters", "KiB each")
+    print_row(f"{devices:,}", f"{growth / devices / 1024:.1f}")
+
+
+def passwords(binaries: Path, quick: bool) -> None:
+    print_head("beside", "refused/s", "PUBACK p99 at 1,000 msg/s", "connect p99, password", "connect p99, token")
+    with new_hub(binaries) as hub, ThreadPoolExecutor(4) as pool:
+        create_devices(hub, 1)
+        create(hub, [f"wave-{number}" for number in range(200)], "device", CHOSEN_ROUNDS)
+        publish = ["publish", "--json", *hub.target, "--warm-up", "2", "--seconds", "5" if quick else "10"]
+        others = [
+            ["-c", "50", "-w", "100", "--rate", "1000"],
+            ["--visits", "-c", "1", *PLAIN],
+            ["--visits", "-c", "1", "--client-id", "visitor-{n}"],
+        ]
+        wave = ["refusals", "--json", *hub.target, "--password", "wrong", "--client-id", "wave-{n}", "-c", "200"]
+        wave += ["--seconds", "8" if quick else "13"]
+        for has_wave in (False, True):
+            refusals = pool.submit(load, binaries, *wave) if has_wave else None
+            reports = list(pool.map(lambda words: load(binaries, *publish, *words), others))
+            refused = f"{refusals.result()['acked_per_second']:,.0f}" if refusals else "0"
+            waits = (f"{report['p99_us'] / 1000:.1f} ms" if report["acked"] else "none came" for report in reports)
+            print_row("200 clients with wrong passwords" if has_wave else "nothing", refused, *waits)
+
+
+def main() -> None:
+    parts = {"dialects": dialects, "delivered": delivered, "idle": idle, "passwords": passwords}
+    binaries, chosen, quick = parse_arguments(__doc__, list(parts))
+    for part in chosen:
+        parts[part](binaries, quick)
+
+
+if __name__ == "__main__":
+    main()

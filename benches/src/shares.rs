@@ -1,0 +1,112 @@
+//! How the nodes share a hub's rate limit while the load shifts between them, and when one dies.
+
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use reqwest::{Method, StatusCode};
+use roost_chaos::harness::{ServiceClient, Signal};
+use tokio::task::JoinSet;
+
+use crate::cluster::{Cluster, device_name};
+use crate::options::Shares;
+
+/// The time that the nodes have to adapt to a change.
+const ADAPTATION: Duration = Duration::from_secs(2);
+const PACE_INTERVAL: Duration = Duration::from_millis(2);
+/// Devices that are read, so that all partitions are.
+const DEVICES: usize = 16;
+
+/// What is offered to each node, in parts of the limit. The last phase begins with the third node's death.
+const PHASES: [(&str, [f64; 3]); 6] = [
+    ("below the limit, uneven", [0.6, 0.15, 0.15]),
+    ("below the limit, moved to one node", [0.0, 0.8, 0.0]),
+    ("above the limit, even", [0.5, 0.5, 0.5]),
+    ("above the limit, moved to one node", [1.5, 0.0, 0.0]),
+    ("above the limit, moved to another", [0.15, 0.15, 1.2]),
+    ("that node is killed", [0.75, 0.75, 0.0]),
+];
+
+/// The outcomes of one phase's requests, by when they were due.
+#[derive(Debug, Clone, Copy, Default)]
+struct Outcomes {
+    /// After the adaptation.
+    admitted: u64,
+    /// From the phase's first moment on.
+    throttled: u64,
+    failed: u64,
+}
+
+/// Prints a table with a row for each phase. Removes the limit and starts the killed node again.
+///
+/// # Errors
+/// The cluster does not have three running nodes, or refuses the limit.
+pub(crate) async fn run(options: &Shares) -> anyhow::Result<()> {
+    let cluster = Cluster::open(&options.data)?;
+    ensure!(cluster.nodes().len() == 3, "the cluster must have 3 nodes");
+    cluster.import(DEVICES).await?;
+    let clients = cluster.nodes().map(|node| cluster.owner_at(node));
+    let clients = clients.collect::<anyhow::Result<Vec<_>>>()?;
+    set_limit(&cluster, options.limit).await?;
+
+    let mut requests = JoinSet::new();
+    for (phase, (_, parts)) in PHASES.iter().enumerate() {
+        if phase == PHASES.len() - 1 {
+            cluster.signal(2, Signal::KILL)?;
+        }
+        let (begin, mut sent) = (Instant::now(), [0_usize; 3]);
+        while begin.elapsed() < ADAPTATION + options.seconds {
+            tokio::time::sleep(PACE_INTERVAL).await;
+            let elapsed = begin.elapsed();
+            for ((client, part), sent) in clients.iter().zip(parts).zip(&mut sent) {
+                let due = (part * f64::from(options.limit) * elapsed.as_secs_f64()) as usize;
+                for number in std::mem::replace(sent, due)..due {
+                    let status = read(client.clone(), number % DEVICES);
+                    requests.spawn(async move { (phase, elapsed >= ADAPTATION, status.await) });
+                }
+            }
+        }
+    }
+    let mut outcomes = [Outcomes::default(); PHASES.len()];
+    for (phase, has_adapted, status) in requests.join_all().await {
+        match status {
+            Some(StatusCode::OK) => outcomes[phase].admitted += u64::from(has_adapted),
+            Some(StatusCode::TOO_MANY_REQUESTS) => outcomes[phase].throttled += 1,
+            _ => outcomes[phase].failed += 1,
+        }
+    }
+    print(options, &outcomes);
+    set_limit(&cluster, 0).await?;
+    cluster.start(2).await?;
+    cluster.until_ready(2).await
+}
+
+async fn set_limit(cluster: &Cluster, limit: u32) -> anyhow::Result<()> {
+    let setting = format!("throttle.registry_per_second={limit}");
+    cluster.command(&["hub", "set", &setting]).await.map(drop)
+}
+
+async fn read(client: ServiceClient, device: usize) -> Option<StatusCode> {
+    let path = format!("/devices/{}", device_name(device));
+    let answer = client.authorized(Method::GET, &path).send().await.ok()?;
+    let status = answer.status();
+    // A connection is used again only after its answer is read.
+    answer.bytes().await.ok().map(|_| status)
+}
+
+fn print(options: &Shares, outcomes: &[Outcomes]) {
+    let limit = options.limit;
+    println!(
+        "| limit of {limit} reads a second | offered to the nodes | admitted a second | throttled | failed |"
+    );
+    println!("| --- | --- | ---: | ---: | ---: |");
+    for ((name, parts), outcomes) in PHASES.iter().zip(outcomes) {
+        let offered = parts
+            .map(|part| format!("{:.0}", part * f64::from(limit)))
+            .join(" + ");
+        let admitted = outcomes.admitted as f64 / options.seconds.as_secs_f64();
+        println!(
+            "| {name} | {offered} | {admitted:.0} | {} | {} |",
+            outcomes.throttled, outcomes.failed
+        );
+    }
+}
