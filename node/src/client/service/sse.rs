@@ -6,6 +6,8 @@ pub(crate) struct ServerSentEvent {
     /// The type; `message` when the stream gives none.
     pub(crate) name: String,
     pub(crate) data: String,
+    /// The last id of the stream so far.
+    pub(crate) id: Option<String>,
 }
 
 /// Turns the bytes of a stream into events, however they are cut.
@@ -18,6 +20,7 @@ pub(crate) struct SseParser {
     name: String,
     data: String,
     has_data: bool,
+    id: Option<String>,
 }
 
 impl SseParser {
@@ -55,7 +58,8 @@ impl SseParser {
                 self.data.push_str(value);
                 self.has_data = true;
             }
-            // Comments (an empty field name), `id` and `retry` carry nothing that is used here.
+            "id" => self.id = Some(value.to_owned()),
+            // Comments (an empty field name) and `retry` carry nothing that is used here.
             _ => {}
         }
         None
@@ -69,7 +73,8 @@ impl SseParser {
         } else {
             name
         };
-        std::mem::take(&mut self.has_data).then_some(ServerSentEvent { name, data })
+        let id = self.id.clone();
+        std::mem::take(&mut self.has_data).then_some(ServerSentEvent { name, data, id })
     }
 }
 
@@ -79,20 +84,21 @@ mod tests {
 
     const STREAM: &str = ": hello\n\ndata: one\n\nid: 7\r\nevent: error\r\ndata:two\r\ndata:  three\r\n\r\nevent: empty\n\ndata\n\nretry: 10\rdata: \u{fc}\r\rdata: never ended\n";
 
-    fn event(name: &str, data: &str) -> ServerSentEvent {
+    fn event(name: &str, data: &str, id: Option<&str>) -> ServerSentEvent {
         ServerSentEvent {
             name: name.to_owned(),
             data: data.to_owned(),
+            id: id.map(str::to_owned),
         }
     }
 
     #[test]
     fn a_stream_gives_the_same_events_however_it_is_cut() {
         let expected = [
-            event("message", "one"),
-            event("error", "two\n three"),
-            event("message", ""),
-            event("message", "\u{fc}"),
+            event("message", "one", None),
+            event("error", "two\n three", Some("7")),
+            event("message", "", Some("7")),
+            event("message", "\u{fc}", Some("7")),
         ];
         for size in 1..=STREAM.len() {
             let mut parser = SseParser::default();

@@ -1,0 +1,126 @@
+//! Follows a merged stream of server-sent events, and resumes it after a break.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use reqwest::Response;
+use tokio::time::{sleep, timeout};
+
+use super::sse::{ServerSentEvent, SseParser};
+use super::{ServiceClient, ServiceError};
+
+/// The hub sends something every 15 seconds; a stream that is silent for longer than this is dead.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
+/// The pause between two attempts while the hub does not answer.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Reads one stream for as long as it takes, at whichever node answers.
+#[derive(Debug)]
+pub(crate) struct Follower {
+    client: ServiceClient,
+    path: &'static [&'static str],
+    query: Vec<(&'static str, String)>,
+    /// The id of the last event that was handed out.
+    cursor: Option<String>,
+    stream: Option<(Response, SseParser)>,
+    parsed: VecDeque<ServerSentEvent>,
+}
+
+impl Follower {
+    pub(crate) fn new(
+        client: ServiceClient,
+        path: &'static [&'static str],
+        query: Vec<(&'static str, String)>,
+        cursor: Option<String>,
+    ) -> Self {
+        Follower {
+            client,
+            path,
+            query,
+            cursor,
+            stream: None,
+            parsed: VecDeque::new(),
+        }
+    }
+
+    /// Where another reader would go on.
+    pub(crate) fn cursor(&self) -> Option<&str> {
+        self.cursor.as_deref()
+    }
+
+    /// Opens the stream at the cursor, once.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn open(&mut self) -> Result<(), ServiceError> {
+        let pairs = self
+            .query
+            .iter()
+            .map(|(name, value)| (*name, value.as_str()));
+        let cursor = self.cursor.as_deref().map(|cursor| ("cursor", cursor));
+        let query: Vec<_> = pairs.chain(cursor).collect();
+        let response = self.client.stream(self.path, &query).await?;
+        self.stream = Some((response, SseParser::default()));
+        Ok(())
+    }
+
+    /// The next record, or the next event named `position`.
+    ///
+    /// # Errors
+    /// The hub refuses for good.
+    pub(crate) async fn next(&mut self) -> Result<ServerSentEvent, ServiceError> {
+        loop {
+            match self.parsed.pop_front() {
+                Some(event) if event.name == "error" => {
+                    let reason = ServiceError::from_event(&event.data);
+                    if !reason.is_transient() && !has_expired(&reason) {
+                        return Err(reason);
+                    }
+                }
+                Some(event) => {
+                    self.cursor.clone_from(&event.id);
+                    return Ok(event);
+                }
+                None => self.read().await?,
+            }
+        }
+    }
+
+    /// Parses the next bytes, or opens the stream again.
+    async fn read(&mut self) -> Result<(), ServiceError> {
+        if let Some((response, parser)) = &mut self.stream {
+            if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, response.chunk()).await {
+                self.parsed.extend(parser.push(&bytes));
+                return Ok(());
+            }
+            self.stream = None;
+        }
+        sleep(RETRY_INTERVAL).await;
+        match self.open().await {
+            Err(error) if !error.is_transient() => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Whether a stream ended with its token: the next one has a new token, and is refused at once if the key is no longer
+/// good.
+pub(crate) fn has_expired(reason: &ServiceError) -> bool {
+    matches!(reason, ServiceError::Refused(refusal) if refusal.status.as_u16() == 401)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ServiceError, has_expired};
+
+    #[test]
+    fn a_stream_that_ended_with_its_token_is_asked_for_again() {
+        let told = |code: u32| {
+            let body = format!(r#"{{"Message":"ErrorCode:X;x","errorCode":{code}}}"#);
+            has_expired(&ServiceError::from_event(&body))
+        };
+        assert!(told(401_003));
+        assert!(!told(404_001));
+        assert!(!told(400_004));
+    }
+}
