@@ -11,6 +11,7 @@
 //! A node that dies is not started again: that is what the printed command is for, and a node that
 //! is started by hand is recognised by the lock on its data folder.
 
+mod dashboard;
 mod error;
 mod files;
 mod manifest;
@@ -41,6 +42,7 @@ use settings::{Settings, Wanted};
 use summary::Summary;
 use supervise::Supervisor;
 
+pub(crate) use dashboard::{LINK_LIFETIME, sign_in_link};
 pub(crate) use error::DevError;
 pub(crate) use manifest::Manifest;
 
@@ -64,6 +66,8 @@ pub(crate) struct Options {
     pub(crate) key: Option<SymmetricKey>,
     /// A further address at which the first node takes clients. Later runs do not remember it.
     pub(crate) listen: Option<Ipv4Addr>,
+    /// Whether the nodes also take MQTT without TLS. Later runs do not remember it.
+    pub(crate) plaintext: bool,
     pub(crate) until_stdin_closes: bool,
 }
 
@@ -122,6 +126,7 @@ pub(crate) async fn run(
         directory: &directory,
         settings: &settings,
         listen: options.listen,
+        plaintext: options.plaintext,
         took: started.elapsed(),
     };
     note!("{summary}");
@@ -150,8 +155,13 @@ fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>),
         true => Settings::new(wanted)?,
         false => Settings::load_or_default(directory, wanted)?,
     };
-    let nodes = nodes::plan(directory, &settings, options.listen)?;
+    let mut nodes = nodes::plan(directory, &settings, options.listen)?;
     ports::check_no_node_runs(directory)?;
+    let dashboard_port = dashboard::free_port(&nodes);
+    for node in &mut nodes {
+        node.dashboard_port = dashboard_port;
+        node.takes_plaintext = options.plaintext;
+    }
     ports::check(&nodes)?;
     Ok((settings, nodes))
 }

@@ -1,6 +1,7 @@
 //! `roost dev`
 
 mod devices;
+mod owner;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -19,6 +20,7 @@ Examples:
   roost dev                        three nodes on 127.0.0.1, 127.0.0.2 and 127.0.0.3
   roost dev --nodes 1              one node: quicker, nothing is replicated
   roost dev --fresh                delete what an earlier run left and start anew
+  roost dev --plaintext            also MQTT without TLS, at port 1883
   kill -9 PID                      try it: no acknowledged message is lost, and the printed
                                    command starts the node again
 
@@ -85,6 +87,10 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<Ipv4Addr>,
 
+    /// Also take plain MQTT devices without TLS, at port 1883; their passwords travel in the clear
+    #[arg(long)]
+    plaintext: bool,
+
     /// Stop when standard input ends, so that the cluster ends with the program that started it
     #[arg(long)]
     until_stdin_closes: bool,
@@ -104,11 +110,17 @@ impl DevArgs {
             hostname: self.hostname,
             key,
             listen: self.listen,
+            plaintext: self.plaintext,
             until_stdin_closes: self.until_stdin_closes,
         };
-        let populate = async |manifest: &Manifest| match devices {
-            Some(devices) => devices.import(manifest).await,
-            None => Ok(()),
+        let populate = async |manifest: &Manifest| {
+            if self.plaintext {
+                owner::allow_plaintext(manifest).await?;
+            }
+            match devices {
+                Some(devices) => devices.import(manifest).await,
+                None => Ok(()),
+            }
         };
         Ok(dev::run(options, populate).await?)
     }

@@ -57,6 +57,8 @@ pub(crate) enum DevError {
     OtherKey(PathBuf),
     #[error("--devices: {0}")]
     Devices(String),
+    #[error("--plaintext: {0}")]
+    Plaintext(String),
     #[error("{0}")]
     Ports(String),
     #[error(transparent)]

@@ -10,15 +10,14 @@ use roost_cluster::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig};
 use roost_edge::{Network, ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
 use roost_model::{ByteSize, HubName, Level, Limits, SymmetricKey};
-use roost_mqtt::MqttConfig;
 use roost_sinks::RoutingConfig;
 
 use super::nodes::{AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT};
 use super::rsa::RsaCertificate;
 use super::settings::Settings;
-use super::{CERTIFICATE_LIFETIME, DevError, policies};
+use super::{CERTIFICATE_LIFETIME, DevError, dashboard, policies};
 use crate::client::pki::{Authority, ServerName};
-use crate::daemon::config::{HubConfig, LogConfig, NodeConfig};
+use crate::daemon::config::{HubConfig, LogConfig, MqttSection, NodeConfig};
 use crate::files::{self, Access};
 use crate::policies::Policies;
 
@@ -64,20 +63,10 @@ pub(super) fn prepare(
     files::create_folder(&routed)?;
     let hub = hub(settings, &names, policies_file)?;
     for node in nodes {
-        let id = u64::from(node.id);
+        let certificates = link_certificates(&authority, directory, node.id.into())?;
         let config = NodeConfig {
-            cluster: ClusterSettings {
-                name: settings.hub.clone(),
-                node_id: id,
-                listen: node.socket(CLUSTER_PORT),
-                advertise: None,
-                certificates: link_certificates(&authority, directory, id)?,
-                peers: peers.clone(),
-                raft: RaftTimings::default(),
-                clock_settle: ClusterSettings::CLOCK_SETTLE,
-                newest_level: Level::NEWEST,
-                trusts_disks: false,
-            },
+            cluster: cluster(settings, node, &peers, certificates),
+            node: Default::default(),
             storage: StorageConfig {
                 dir: node.storage.clone(),
                 cache_bytes: CACHE.bytes() as usize,
@@ -88,9 +77,10 @@ pub(super) fn prepare(
                 key: server.key.clone(),
                 additional: vec![rsa.files()],
             },
-            mqtt: MqttConfig {
+            mqtt: MqttSection {
                 listen: node.client_sockets(MQTT_PORT),
-                ..MqttConfig::default()
+                plaintext_listen: node.plaintext_sockets(),
+                ..MqttSection::default()
             },
             amqp: AmqpConfig {
                 listen: node.client_sockets(AMQP_PORT),
@@ -101,6 +91,7 @@ pub(super) fn prepare(
                 probes: Some(node.socket(METRICS_PORT)),
                 ..HttpConfig::default()
             },
+            dashboard: dashboard::config(node),
             proxy: ProxyConfig::default(),
             addresses: Default::default(),
             routing: routing(&routed),
@@ -116,6 +107,26 @@ pub(super) fn prepare(
         policies,
         rsa,
     })
+}
+
+fn cluster(
+    settings: &Settings,
+    node: &DevNode,
+    peers: &[PeerConfig],
+    certificates: CertificatePaths,
+) -> ClusterSettings {
+    ClusterSettings {
+        name: settings.hub.clone(),
+        node_id: node.id.into(),
+        listen: node.socket(CLUSTER_PORT),
+        advertise: None,
+        certificates,
+        peers: peers.to_vec(),
+        raft: RaftTimings::default(),
+        clock_settle: ClusterSettings::CLOCK_SETTLE,
+        newest_level: Level::NEWEST,
+        trusts_disks: false,
+    }
 }
 
 fn link_certificates(

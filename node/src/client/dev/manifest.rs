@@ -7,10 +7,10 @@ use std::time::Duration;
 use roost_model::{ConnectionString, HubName};
 use serde::{Deserialize, Serialize};
 
-use super::DevError;
 use super::files::Prepared;
 use super::nodes::{AMQP_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT, storage_of};
 use super::settings::Settings;
+use super::{DevError, dashboard};
 use crate::daemon::owner_socket::{KeyRequest, NoSuchKey};
 use crate::files::{self, Access};
 
@@ -51,6 +51,8 @@ pub(crate) struct ManifestNode {
     pub(crate) https: Option<u16>,
     pub(crate) amqp: Option<u16>,
     pub(crate) metrics: Option<u16>,
+    /// The URL of its dashboard.
+    pub(crate) dashboard: Option<String>,
 }
 
 impl Manifest {
@@ -81,6 +83,7 @@ impl Manifest {
                     https: Some(HTTPS_PORT),
                     amqp: Some(AMQP_PORT),
                     metrics: Some(METRICS_PORT),
+                    dashboard: dashboard::url(node),
                 })
                 .collect(),
             hostname: host.to_string(),
@@ -100,6 +103,13 @@ impl Manifest {
         serde_json::from_str(&text)
             .map(Some)
             .map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    /// The URL of the dashboard of the node at `host`, which is its address or the cluster's host name.
+    pub(crate) fn dashboard_url(&self, host: &str) -> Option<String> {
+        let mut nodes = self.nodes.iter();
+        let node = nodes.find(|node| node.address.to_string() == host || self.hostname == host);
+        node?.dashboard.clone()
     }
 
     /// Asks the nodes in `directory` for a key that `dev.json` does not hold; `None` if no node answers.

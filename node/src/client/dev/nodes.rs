@@ -11,6 +11,7 @@ use super::settings::Settings;
 pub(super) const MQTT_PORT: u16 = 8883;
 pub(super) const AMQP_PORT: u16 = 5671;
 pub(super) const HTTPS_PORT: u16 = 443;
+pub(super) const PLAINTEXT_PORT: u16 = 1883;
 pub(super) const CLUSTER_PORT: u16 = 7600;
 pub(super) const METRICS_PORT: u16 = 9600;
 
@@ -21,6 +22,10 @@ pub(super) struct DevNode {
     pub(super) address: Ipv4Addr,
     /// Where clients connect: the node's own address, and what `--listen` adds.
     client_addresses: Vec<Ipv4Addr>,
+    /// The port of the dashboard, once a free one is found.
+    pub(super) dashboard_port: Option<u16>,
+    /// Whether it also takes MQTT without TLS.
+    pub(super) takes_plaintext: bool,
     /// `node-{id}.toml`
     pub(super) config: PathBuf,
     /// Standard output and standard error of the process that `roost dev` starts.
@@ -38,6 +43,14 @@ impl DevNode {
     pub(super) fn client_sockets(&self, port: u16) -> Vec<SocketAddr> {
         let addresses = self.client_addresses.iter();
         addresses.map(|&address| (address, port).into()).collect()
+    }
+
+    /// The sockets of its listener for MQTT without TLS, if it has one.
+    pub(super) fn plaintext_sockets(&self) -> Vec<SocketAddr> {
+        match self.takes_plaintext {
+            true => self.client_sockets(PLAINTEXT_PORT),
+            false => Vec::new(),
+        }
     }
 
     /// `http://…/readyz` of the node.
@@ -91,6 +104,8 @@ pub(super) fn plan(
             Some(further) => vec![first, further],
             None => vec![address(id)],
         },
+        dashboard_port: None,
+        takes_plaintext: false,
         config: config_of(directory, id),
         log: directory.join(format!("node-{id}.log")),
         storage: storage_of(directory, id),

@@ -27,7 +27,11 @@ pub(super) fn check(nodes: &[DevNode]) -> Result<(), DevError> {
         .flat_map(|node| {
             let clients = [MQTT_PORT, AMQP_PORT, HTTPS_PORT].map(|port| node.client_sockets(port));
             let own = [CLUSTER_PORT, METRICS_PORT].map(|port| node.socket(port));
-            clients.into_iter().flatten().chain(own)
+            clients
+                .into_iter()
+                .flatten()
+                .chain(node.plaintext_sockets())
+                .chain(own)
         })
         .filter_map(|address| match TcpListener::bind(address) {
             Ok(_) => None,

@@ -5,9 +5,9 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use super::Manifest;
 use super::nodes;
 use super::settings::Settings;
+use super::{LINK_LIFETIME, Manifest, sign_in_link};
 use crate::output::{Paint, Table};
 
 /// The summary for people; `dev.json` holds the same for programs.
@@ -17,6 +17,7 @@ pub(super) struct Summary<'a> {
     pub(super) settings: &'a Settings,
     pub(super) directory: &'a Path,
     pub(super) listen: Option<Ipv4Addr>,
+    pub(super) plaintext: bool,
     pub(super) took: Duration,
 }
 
@@ -52,6 +53,7 @@ impl fmt::Display for Summary<'_> {
             settings,
             directory,
             listen,
+            plaintext,
             took,
         } = self;
         writeln!(
@@ -66,6 +68,13 @@ impl fmt::Display for Summary<'_> {
         writeln!(f, "{}", node_table(manifest, directory))?;
         if let Some(address) = listen {
             writeln!(f, "  Node 1 takes clients at {address}.\n")?;
+        }
+        if *plaintext {
+            writeln!(
+                f,
+                "  Every node takes MQTT without TLS at port {}.\n",
+                nodes::PLAINTEXT_PORT
+            )?;
         }
         let strings = &manifest.connection_strings;
         for (whose, string) in [
@@ -89,6 +98,7 @@ impl fmt::Display for Summary<'_> {
             paint.name("all    "),
             from_here(&all).display()
         )?;
+        write_dashboard(f, manifest)?;
         writeln!(f, "Next, in another terminal{}:", data_hint(directory))?;
         writeln!(f, "  {program} device create thermostat-1")?;
         writeln!(f, "  {program} device connection-string thermostat-1")?;
@@ -102,6 +112,23 @@ impl fmt::Display for Summary<'_> {
         )?;
         writeln!(f, "Ctrl-C stops all nodes; the data stays.")
     }
+}
+
+fn write_dashboard(f: &mut fmt::Formatter<'_>, manifest: &Manifest) -> fmt::Result {
+    let url = manifest.dashboard_url(&manifest.hostname);
+    let (Some(url), Ok(owner)) = (url, manifest.connection_strings.iothubowner.parse()) else {
+        return writeln!(
+            f,
+            "There is no dashboard: port 8600 and those after it are in use.\n"
+        );
+    };
+    let link = sign_in_link(&url, &[owner], LINK_LIFETIME);
+    let program = program();
+    writeln!(
+        f,
+        "Dashboard (signs in for five minutes; `{program} dashboard` prints a new link):"
+    )?;
+    writeln!(f, "  {}\n", Paint::stdout().strong(&link))
 }
 
 fn node_table(manifest: &Manifest, directory: &Path) -> Table {

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use anyhow::ensure;
 use roost_model::text::{Documents, Found};
 
+use super::owner;
 use crate::client::dev::{DevError, Manifest};
-use crate::client::service::{ServiceClient, Target};
 use crate::client::transfer::Import;
 use crate::files;
 use crate::output::{note, one_line, reasons};
@@ -58,13 +58,7 @@ fn check_syntax(text: &str) -> anyhow::Result<()> {
 }
 
 async fn import(path: &Path, text: String, manifest: &Manifest) -> anyhow::Result<()> {
-    let addresses = manifest.nodes.iter().map(|node| node.address.to_string());
-    let client = ServiceClient::new(&Target {
-        connection_string: manifest.connection_strings.iothubowner.parse()?,
-        ca: Some(manifest.ca.clone()),
-        hosts: addresses.collect(),
-        is_development: true,
-    })?;
+    let client = owner::client(manifest)?;
     // The error below has the causes, and the file's folder may be read-only.
     let import = Import::of_lines(client, text.into_bytes(), path, Path::new("/dev/null"))?;
     let imported = import.run().await?;
