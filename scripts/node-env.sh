@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Installs, once per lock file, the npm SDKs of the integration tests in the cache, and prints the
-# folder that holds them (for NODE_PATH).
+# Installs, once per lock file, the npm packages of a folder in the cache, and prints the folder that holds them (for
+# NODE_PATH). By default they are the SDKs of the integration tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 cache=${ROOST_CACHE:-$HOME/.cache/roost}
-folder=tests/tests/node
+folder=${1:-tests/tests/node}
 key=$(cat "$folder/package.json" "$folder/package-lock.json" | sha256sum | cut -c1-12)
 environment=$cache/node/$key
 if [ ! -f "$environment/ready" ]; then
-  echo "installing the npm SDKs in $environment" >&2
+  echo "installing the npm packages of $folder in $environment" >&2
   rm -rf "$environment"
   mkdir -p "$environment"
   cp "$folder/package.json" "$folder/package-lock.json" "$environment/"

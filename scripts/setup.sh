@@ -2,7 +2,7 @@
 # Prepares this machine for what the arguments name, through apt-get as root or with sudo:
 #   build   compiling
 #   nodes   a development cluster: its ports can be bound without being root
-#   tests   the SDKs that the tests drive
+#   tests   the SDKs and the browser that the tests drive
 #   servers the endpoints of routes that Debian has
 #   faults  breaking networks and clocks
 # Quiet and quick when nothing is to be done. With --dry-run in front it only says what it would do.
@@ -113,6 +113,8 @@ for argument; do
     tests)
       need nodejs command -v node
       need npm command -v npm
+      need chromium command -v chromium
+      need fonts-dejavu-core test -d /usr/share/fonts/truetype/dejavu
       need procps type -P kill
       need xz-utils command -v xz
       need_ssh
