@@ -35,7 +35,7 @@ impl<'a> InFlight<'a> {
 
     /// Publishes one message whose latency counts from `begin`.
     pub(crate) async fn publish(&mut self, begin: Instant) -> Result<(), ClientError> {
-        let Connection { client, topic } = self.connection;
+        let Connection { client, topic, .. } = self.connection;
         let ack = client
             .publish(topic, self.payload, QoS::AtLeastOnce)
             .await?;
