@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures Roost side by side with other brokers on this machine and writes the table into
-# benches/README.md, then prints the figures of uploads, jobs, tunnels and routes. Takes about 25 minutes; arguments go to the first
-# measurement (--help lists them).
+# benches/README.md, then prints the figures of uploads, jobs, a large fleet, rate limits, plain MQTT, provisioning,
+# tunnels and routes. Arguments go to the first measurement (--help lists them).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,5 +11,13 @@ scripts/cargo.sh build --release --ignore-rust-version -p roost-node -p roost-be
 python3 benches/side_by_side --binaries "$CARGO_TARGET_DIR/release" "$@"
 python3 -B benches/uploads.py "$CARGO_TARGET_DIR/release"
 python3 -B benches/jobs.py "$CARGO_TARGET_DIR/release"
+for script in limits plain provisioning; do
+  python3 -B "benches/$script.py" "$CARGO_TARGET_DIR/release"
+done
+for fleet in "--devices 1000000" "--devices 30000 --over mqtt" "--scenario message-rush" "--scenario connect-rush"; do
+  # A missed goal is printed, and does not keep the other measurements from running.
+  # shellcheck disable=SC2086
+  python3 -B benches/fleet.py "$CARGO_TARGET_DIR/release" $fleet || echo "the fleet with $fleet has failed" >&2
+done
 "$(scripts/python-env.sh)" -B benches/tunnels.py "$CARGO_TARGET_DIR/release"
 exec "$(scripts/python-env.sh)" -B benches/routes.py "$CARGO_TARGET_DIR/release"
