@@ -5,36 +5,44 @@ mod configuration;
 mod device_configurations;
 mod device_stream;
 mod documents;
+mod entries;
 mod events;
 mod export;
+mod feed;
 mod files;
+mod gateway;
 mod groups;
 mod import;
 mod jobs;
 mod method;
 mod module_owner;
+mod plain;
 mod policies;
 mod query;
 mod queue;
 pub(crate) mod readers;
 mod registry;
+mod report;
 mod revocation;
 mod routing;
 mod routing_dead_letters;
 mod settings;
+pub(crate) mod throttle;
 mod trouble;
 mod twin;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::{Identity, Limits, PartitionId};
+use roost_model::{Identity, Limits, PartitionId, TrustStore};
 use tokio::task::JoinHandle;
 
 use crate::ask;
 use crate::node::Context;
+use crate::node::settings::Settings;
 use crate::wire::request::Request;
 
+pub use crate::wire::entries::LoginView;
 pub use crate::wire::error::HubError;
 pub use crate::wire::events::{Checkpoint, PartitionInfo, ReadFrom};
 pub use crate::wire::files::MissingFiles;
@@ -46,6 +54,7 @@ pub use crate::wire::registry::{
     BulkOperation, ConnectionView, IdentityDraft, IdentityView, RegistryStatistics, SessionView,
     TwinDraft,
 };
+pub use crate::wire::report::{NodeReport, ReaderPosition, ReplicaReport};
 pub use crate::wire::routing::LaneReport;
 pub use crate::wire::trouble::{Trouble, TroubleKind};
 pub use crate::wire::twin::TwinChange;
@@ -67,6 +76,7 @@ pub use policies::PolicyDraft;
 pub use query::{QueryExplanation, QueryPage};
 pub use readers::ReaderLease;
 pub use registry::keys::Regenerated;
+pub use report::ReaderProgress;
 #[expect(deprecated, reason = "the path was released")]
 pub use roost_partition::KeptLetter;
 pub use roost_partition::{DeadLetterView, PutMode, WaitingMessage, WhichKey};
@@ -93,6 +103,16 @@ impl HubClient {
     /// Number of partitions of the hub; zero before the cluster is formed.
     pub fn partition_count(&self) -> u16 {
         self.context.partition_count()
+    }
+
+    /// The hub's policies, authorities and configuration at this moment; none before the cluster is formed.
+    pub fn access_settings(&self) -> Option<Settings> {
+        self.context.settings()
+    }
+
+    /// The authorities of these settings, ready to verify certificates.
+    pub fn trust_store(&self, settings: &Settings) -> Arc<TrustStore> {
+        self.context.trust.of(settings)
     }
 
     /// The hub's current limits.

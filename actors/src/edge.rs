@@ -2,6 +2,7 @@
 
 mod device_stream;
 mod link;
+mod login;
 mod method;
 mod queue;
 mod session;
@@ -20,13 +21,15 @@ use crate::node::settings::Settings;
 use crate::wire::error::HubError;
 
 pub use crate::node::Delivery;
+pub use crate::node::admission::Turn;
 pub use crate::node::device_stream::offer::{StreamOffer, StreamReply};
 pub use crate::node::link::SendFailure;
 pub use crate::node::method::{MethodReply, MethodRequest};
 pub use crate::node::session::EdgeSession;
 pub use crate::node::session::table::Sessions;
+pub use crate::node::throttle::Throttled;
 pub use crate::wire::credential::Credential;
-pub use crate::wire::session::CloseReason;
+pub use crate::wire::session::{Claim, CloseReason};
 pub use session::AttachOptions;
 pub use telemetry::Receipt;
 

@@ -10,13 +10,18 @@ mod activity;
 mod admission;
 mod agent;
 mod configurations;
+mod deployments;
 pub(crate) mod device;
 mod device_stream;
 mod duties;
+mod ending;
+mod entries;
 mod events;
 mod files;
+mod gateway;
 mod identity_quota;
 mod jobs;
+mod login;
 mod method;
 pub(crate) mod partition;
 mod proposal;
@@ -33,30 +38,21 @@ pub(crate) mod term;
 mod twin;
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use ractor::ActorRef;
 use roost_cluster::{PartitionHandle, blocking};
-use roost_model::{ConnectionEpoch, Identity, IdentityRecord, NodeId, PartitionId, Timestamp};
+use roost_model::{Identity, IdentityRecord, PartitionId, Timestamp};
 use roost_partition::{PartitionError, Reader, SessionState};
 
-use crate::ask;
 use crate::node::Context;
 use crate::node::settings::Settings;
 use crate::wire::error::{Refused, damaged, not_found};
 use crate::wire::request::{Answer, AtLeader, Request};
-use crate::wire::session::{CloseReason, CloseSession, EdgeAnswer};
 use device::Device;
 use partition::PartitionMessage;
 use query::indexing::Indexing;
 use readers::TermLeases;
 use routing::LaneTable;
-
-/// How long a session's end may take to reach its edge before the leader goes on without.
-const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
-/// Retries are needed because a session may end before its edge has learned of the grant.
-const CLOSE_TRIES: u32 = 4;
-const CLOSE_RETRY: Duration = Duration::from_millis(60);
 
 /// One term of leading one partition. Writes under it fail once the term is over.
 #[derive(Debug, Clone)]
@@ -77,6 +73,8 @@ struct TermState {
     lanes: LaneTable,
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
+    /// Held during a pass over the sessions' grants.
+    revalidation: tokio::sync::Mutex<()>,
 }
 
 /// Serves a request that passes no actor.
@@ -95,6 +93,7 @@ impl Leadership {
             lanes: LaneTable::default(),
             copy_failure: Default::default(),
             jobs: Default::default(),
+            revalidation: Default::default(),
         });
         Leadership {
             context,
@@ -180,32 +179,5 @@ impl Leadership {
 
     pub(crate) fn queue_limits(&self) -> roost_partition::QueueLimits {
         (&self.context.limits()).into()
-    }
-
-    /// Tells an edge that a session is over. Best effort: the session is fenced in the log already,
-    /// so an unreachable edge can do no harm with it.
-    async fn close_session(
-        &self,
-        edge: NodeId,
-        identity: Identity,
-        epoch: ConnectionEpoch,
-        reason: CloseReason,
-    ) {
-        let request = CloseSession {
-            identity,
-            epoch,
-            reason,
-        };
-        for attempt in 0..CLOSE_TRIES {
-            tokio::time::sleep(CLOSE_RETRY * attempt).await;
-            match ask::node(&self.context, edge, request.clone(), CLOSE_DEADLINE).await {
-                Ok(EdgeAnswer::Accepted) => return,
-                Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) => {}
-                Err(_) => {
-                    let identity = &request.identity;
-                    return tracing::warn!(%edge, %identity, "an edge did not hear that a session ended");
-                }
-            }
-        }
     }
 }

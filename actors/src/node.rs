@@ -1,10 +1,12 @@
 //! The state that a node keeps for one hub, whatever it leads, and the requests that it answers from that state.
 
+pub(crate) mod admission;
 pub mod auth;
 pub(crate) mod device_stream;
 pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod export;
+pub(crate) mod feed;
 pub(crate) mod files;
 pub(crate) mod identity_quota;
 pub(crate) mod jobs;
@@ -12,14 +14,17 @@ pub(crate) mod link;
 pub(crate) mod method;
 pub(crate) mod metrics;
 pub(crate) mod offload;
+pub(crate) mod passwords;
 pub(crate) mod query;
 pub(crate) mod random;
 pub(crate) mod readers;
+pub(crate) mod report;
 pub(crate) mod revocation;
 pub(crate) mod routing;
 pub(crate) mod session;
 pub(crate) mod settings;
 pub mod sink;
+pub(crate) mod throttle;
 pub(crate) mod timings;
 pub(crate) mod trouble;
 pub(crate) mod twin;
@@ -31,8 +36,11 @@ use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use bytes::Bytes;
 use dashmap::DashMap;
 use roost_cluster::{Cluster, Hub, MetaState, PartitionHandle, Role};
+use roost_model::document::{Document, DocumentKey};
 use roost_model::routing::HubRouting;
-use roost_model::{ConnectionEpoch, Identity, Limits, NodeId, PartitionId, partition_of};
+use roost_model::{
+    ConnectionEpoch, ErrorCode, Identity, Level, Limits, NodeId, PartitionId, partition_of,
+};
 use tokio::sync::{Semaphore, watch};
 
 use crate::wire::Call;
@@ -85,6 +93,10 @@ pub(crate) struct Context {
     pub(crate) identity_counts: IdentityCounts,
     pub(crate) troubles: Troubles,
     pub(crate) files: Files,
+    pub(crate) admission: admission::Admission,
+    pub(crate) throttle: throttle::Throttle,
+    pub(crate) feed: feed::Feed,
+    pub(crate) reader_positions: report::ReaderPositions,
     pub(crate) metric_cache: jobs::MetricCache,
     pub(crate) downloads: parking_lot::Mutex<jobs::Downloads>,
 }
@@ -95,6 +107,7 @@ pub(crate) struct NodeResources {
     /// One permit for each query that may run at once.
     pub(crate) query_permits: Semaphore,
     pub(crate) drain: DrainPacer,
+    pub(crate) passwords: passwords::PasswordHasher,
     /// Sessions of all hubs, counted once a second.
     pub(crate) sessions: AtomicUsize,
     /// Without one, routes are refused.
@@ -113,6 +126,7 @@ impl NodeResources {
         NodeResources {
             query_permits: Semaphore::new(processors),
             drain: DrainPacer::default(),
+            passwords: passwords::PasswordHasher::new(processors),
             sessions: AtomicUsize::new(0),
             connector,
             file_storage,
@@ -156,6 +170,7 @@ pub fn describe() {
     routing::describe_metrics();
     files::describe_metrics();
     jobs::describe_metrics();
+    throttle::describe_metrics();
 }
 
 impl Context {
@@ -189,6 +204,10 @@ impl Context {
             index_reports: IndexUseReports::default(),
             identity_counts: IdentityCounts::default(),
             troubles: Troubles::default(),
+            admission: Default::default(),
+            throttle: Default::default(),
+            feed: Default::default(),
+            reader_positions: Default::default(),
             metric_cache: Default::default(),
             downloads: Default::default(),
         }
@@ -234,6 +253,28 @@ impl Context {
 
     pub(crate) fn settings(&self) -> Option<Settings> {
         Settings::of(Arc::clone(&self.meta.borrow()), self.hub.id())
+    }
+
+    /// The hub's one document of a kind; the default if it has none that can be read.
+    pub(crate) fn stored<D: Document + Default>(&self) -> D {
+        let meta = self.meta.borrow();
+        let stored = meta.document(self.hub.id(), &DocumentKey::of::<D>(""));
+        stored
+            .and_then(|stored| stored.read().ok())
+            .unwrap_or_default()
+    }
+
+    /// Whether all nodes know [`Level::DOCUMENTS`].
+    pub(crate) fn has_documents(&self) -> bool {
+        self.meta.borrow().level >= Level::DOCUMENTS
+    }
+
+    /// Fails with 409000 before that; `what` is the feature that needs it.
+    pub(crate) fn require_documents(&self, what: &str) -> Result<(), HubError> {
+        let reason =
+            || format!("the hub {what} once all nodes are upgraded: run `roost cluster upgrade`");
+        let refusal = || HubError::new(ErrorCode::GenericConflict, reason());
+        self.has_documents().then_some(()).ok_or_else(refusal)
     }
 
     /// None for a hub that never had a routing.

@@ -8,6 +8,7 @@ use roost_cluster::{Cluster, Hub};
 
 use crate::client::HubClient;
 use crate::client::readers::renewal::renew_leases;
+use crate::client::throttle::share_limits;
 use crate::edge::DeviceClient;
 use crate::leader::term::LedPartitions;
 use crate::node::metrics::Gauges;
@@ -37,6 +38,7 @@ impl ActorSystem {
         }));
         context.spawn(Arc::clone(&led).follow_replicas(Arc::clone(&context)));
         context.spawn(renew_leases(Arc::clone(&context)));
+        context.spawn(share_limits(Arc::clone(&context)));
         context.spawn(maintain_files(Arc::clone(&context)));
         ActorSystem { context, led }
     }
@@ -75,6 +77,7 @@ impl ActorSystem {
             readers: context.readers.count(),
             device_actors: context.device_actors.count(),
             pumps: context.pumps.count(),
+            newcomers: context.admission.waiting.count(),
             queues: led
                 .map(|leadership| leadership.reader().queue_statistics())
                 .collect(),

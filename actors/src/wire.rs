@@ -8,16 +8,19 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 28 and 13) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 32 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release knows its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod credential;
 pub(crate) mod device_stream;
 pub(crate) mod encoding;
+pub(crate) mod entries;
 pub(crate) mod error;
 pub(crate) mod events;
 pub(crate) mod export;
+pub(crate) mod feed;
 pub(crate) mod files;
+pub(crate) mod gateway;
 pub(crate) mod jobs;
 pub(crate) mod method;
 pub(crate) mod query;
@@ -25,21 +28,26 @@ pub(crate) mod queue;
 pub(crate) mod readers;
 pub(crate) mod registry;
 pub(crate) mod reply;
+pub(crate) mod report;
 pub(crate) mod request;
 pub(crate) mod revocation;
 pub(crate) mod routing;
 pub(crate) mod session;
 pub(crate) mod stream;
 pub(crate) mod telemetry;
+pub(crate) mod throttle;
 pub(crate) mod trouble;
 pub(crate) mod twin;
 
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
+use roost_model::feed::FeedPage;
 use roost_model::file::{FileName, StoredFile, UploadId};
+use roost_model::history::Connection;
 use roost_model::job::{JobFile, JobId, LinkToken, ShareReport, TransferJob};
+use roost_model::kv::Entry;
 use roost_model::routing::SetAside;
-use roost_model::{FeedbackBatch, LockToken, SymmetricKeys};
+use roost_model::{ETag, FeedbackBatch, LockToken, SymmetricKeys};
 use roost_partition::{DeadLetterView, FileOutcome, WaitingMessage};
 
 use error::{ItemFailure, Refused};
@@ -48,11 +56,13 @@ use session::{CloseReason, EdgeAnswer};
 
 request::requests! {
     session {
-        AttachSession [0] -> [1] session::Attached, AtDeviceActor, Always, 1;
-        DetachSession [1] -> [0] (), AtDeviceActor, Always, 1;
+        AttachSession [0] -> [1] session::Attached, AtLeader, Always, 1;
+        DetachSession [1] -> [0] (), AtLeader, Always, 1;
         ConfirmSessions [2] -> [2] Vec<Option<CloseReason>>, AtPartitionActor, Always, 1;
-        SetSubscriptions [15] -> [14] Option<u64>, AtDeviceActor, Always, 1;
-        ProveCredential [22] -> [16] session::Proved, AtDeviceActor, Always, 1;
+        SetSubscriptions [15] -> [14] Option<u64>, AtLeader, Always, 1;
+        ProveCredential [22] -> [16] session::Proved, AtLeader, Always, 1;
+        ConnectSession [29] -> [0] session::Attached, AtLeader, Always, 6;
+        CloseSessions [13] -> [0] Vec<bool>, AtNode, Always, 6;
         CloseSession [1] -> [] EdgeAnswer, AtNode, Always, 1;
         PromptConfirmation [8] -> [0] (), AtNode, Always, 1;
         CheckSessionsHeld [9] -> [19] Vec<bool>, AtNode, Always, 1;
@@ -165,6 +175,31 @@ request::requests! {
         CountConfigurations [28, 10] -> [0] Vec<(u64, ConfigurationCounts)>, AtLeader, Always, 6;
         ReadAppliedConfigurations [28, 11]
             -> [0] (Vec<AppliedConfiguration>, Option<Vec<u8>>), AtLeader, Always, 6;
+    }
+    entries {
+        ReadEntries [30, 0] -> [0] Vec<Option<Entry>>, AtLeader, Always, 6;
+        ListEntries [30, 1] -> [0] Vec<Entry>, AtLeader, Always, 6;
+        CountEntries [30, 2] -> [0] u64, AtLeader, Always, 6;
+        WriteEntries [30, 3] -> [0] ETag, AtLeader, IfNotStarted, 6;
+        ReadHistory [30, 4] -> [0] Vec<Connection>, AtLeader, Always, 6;
+        ReadLogin [30, 5] -> [0] entries::LoginView, AtLeader, Always, 6;
+        SetLogins [30, 6] -> [0] Vec<Option<ItemFailure>>, AtLeader, IfNotStarted, 6;
+    }
+    gateway {
+        ReadGateway [31, 0] -> [0] Option<gateway::GatewayView>, AtLeader, Always, 6;
+        RevalidateChildren [31, 1] -> [0] (), AtLeader, Always, 6;
+        ListChildren [31, 2] -> [0] Vec<registry::IdentityView>, AtLeader, Always, 6;
+        CountChildren [31, 3] -> [0] u64, AtLeader, Always, 6;
+        ApplyContent [31, 4] -> [0] (), AtLeader, Always, 6;
+    }
+    feed {
+        ReadFeed [14, 0] -> [0] FeedPage, AtNode, Always, 6;
+    }
+    report {
+        ReadNodeReport [14, 1] -> [0] report::NodeReport, AtNode, Always, 6;
+    }
+    throttle {
+        ReportDemand [15] -> [0] (), AtNode, Always, 6;
     }
     trouble {
         ReadTroubles [11] -> [20] Vec<trouble::Trouble>, AtNode, Always, 2;

@@ -47,6 +47,7 @@ impl HubClient {
             let newer = [
                 MessageSource::DeviceJobLifecycle,
                 MessageSource::DeviceStream,
+                MessageSource::DigitalTwinChange,
             ];
             if let Some(source) = configuration.events.iter().find(|one| newer.contains(one))
                 && self.context.meta.borrow().level < Level::DOCUMENTS
@@ -101,6 +102,7 @@ impl HubClient {
         if !lowering.is_empty() {
             self.configure(&lowering, Precondition::None).await?;
         }
+        self.lower_sections().await?;
         Ok(ceilings)
     }
 }

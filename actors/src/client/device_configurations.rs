@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use roost_model::document::JobSettings;
 use roost_model::document::{
-    AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, DeviceConfiguration,
-    Document as _, Layering, PathOwner,
+    AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ContentKind,
+    DeviceConfiguration, Document as _, Layering, PathOwner,
 };
 use roost_model::job::JobTargets;
 use roost_model::query::{Aggregate, AggregateFunction, Item, Projection, Query, Select};
@@ -20,6 +21,7 @@ use crate::wire::error::HubError;
 use crate::wire::jobs::{CountConfigurations, Preview, ReadAppliedConfigurations};
 use crate::wire::twin::decode_twin;
 
+const EDGE_DEVICES: &str = "capabilities.iotEdge = true";
 /// A custom metric is a query over all twins.
 const METRIC_LIFETIME: Duration = Duration::from_secs(10);
 
@@ -28,8 +30,8 @@ const METRIC_LIFETIME: Duration = Duration::from_secs(10);
 pub struct ConfigurationDraft {
     pub schema_version: Option<String>,
     pub labels: BTreeMap<String, String>,
-    /// Whether it is for modules, and a JSON object. An update may leave it out, and cannot change it.
-    pub content: Option<(bool, String)>,
+    /// Its kind, and a JSON object. An update may leave it out, and cannot change it.
+    pub content: Option<(ContentKind, String)>,
     pub target_condition: String,
     pub priority: i32,
     pub metrics: BTreeMap<String, String>,
@@ -88,13 +90,14 @@ impl HubClient {
         draft: &ConfigurationDraft,
         precondition: Precondition,
     ) -> Result<ConfigurationView, HubError> {
-        self.require_job_level()?;
+        self.context
+            .require_documents("has jobs and configurations")?;
         if precondition != Precondition::None {
             self.device_configuration(id)?;
         }
         let instance = random::draw()?;
         let change = |before: Option<DeviceConfiguration>| {
-            let limit = self.context.job_settings().max_configurations as usize;
+            let limit = self.context.stored::<JobSettings>().max_configurations as usize;
             match &before {
                 // A proposal whose answer was lost.
                 Some(own) if own.instance == instance => return Ok(before),
@@ -152,7 +155,8 @@ impl HubClient {
         id: &str,
         draft: &ConfigurationDraft,
     ) -> Result<Preview, HubError> {
-        self.require_job_level()?;
+        self.context
+            .require_documents("has jobs and configurations")?;
         let before = self
             .document(id)?
             .map(|(before, _)| before)
@@ -162,7 +166,15 @@ impl HubClient {
             return Ok(Preview::default());
         };
         let patch = configuration.patch(&self.limits()).map_err(invalid)?;
-        let targets = JobTargets::Condition(configuration.target_condition);
+        let targets = JobTargets::Condition(match configuration.kind {
+            ContentKind::Modules if configuration.target_condition.trim() == "*" => {
+                EDGE_DEVICES.to_owned()
+            }
+            ContentKind::Modules => {
+                format!("{EDGE_DEVICES} AND ({})", configuration.target_condition)
+            }
+            _ => configuration.target_condition,
+        });
         self.preview(&targets, condition.source, [None, Some(patch)])
             .await
     }
@@ -176,7 +188,7 @@ impl HubClient {
     ) -> Result<BTreeMap<u64, ConfigurationCounts>, HubError> {
         let partitions = self
             .all_partitions()
-            .filter(|_| self.context.has_file_level());
+            .filter(|_| self.context.has_documents());
         let all = try_join_all(Vec::from_iter(
             partitions.map(|id| self.ask(id, CountConfigurations)),
         ))
@@ -236,7 +248,8 @@ impl HubClient {
         &self,
         identity: &Identity,
     ) -> Result<ConfigurationExplanation, HubError> {
-        self.require_job_level()?;
+        self.context
+            .require_documents("has jobs and configurations")?;
         let (matches, twin) = self
             .ask(
                 self.home(identity)?,
@@ -264,24 +277,19 @@ impl HubClient {
         DeviceConfiguration::check_id(id).map_err(invalid)?;
         let (now, is_new) = (self.context.cluster.clock().now(), before.is_none());
         let as_json = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
-        let (instance, created_at, (is_for_modules, content)) = match (before, &draft.content) {
-            (Some(one), Some((for_modules, content)))
-                if (*for_modules, as_json(content))
-                    != (one.is_for_modules, as_json(&one.content)) =>
+        let (instance, created_at, (kind, content)) = match (before, &draft.content) {
+            (Some(one), Some((kind, content)))
+                if (*kind, as_json(content)) != (one.kind, as_json(&one.content)) =>
             {
                 return Err(invalid(
                     "the content of a configuration cannot be changed: create another one",
                 ));
             }
-            (Some(one), _) => (
-                one.instance,
-                one.created_at,
-                (one.is_for_modules, one.content),
-            ),
+            (Some(one), _) => (one.instance, one.created_at, (one.kind, one.content)),
             (None, Some(content)) => (instance, now, content.clone()),
             (None, None) => {
                 return Err(invalid(
-                    "the configuration has no content: give deviceContent or moduleContent",
+                    "the configuration has no content: give deviceContent, moduleContent or modulesContent",
                 ));
             }
         };
@@ -289,7 +297,7 @@ impl HubClient {
             instance,
             schema_version: draft.schema_version.clone(),
             labels: draft.labels.clone(),
-            is_for_modules,
+            kind,
             content,
             target_condition: draft.target_condition.clone(),
             priority: draft.priority,

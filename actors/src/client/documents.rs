@@ -16,12 +16,31 @@ impl HubClient {
     ///
     /// # Errors
     /// 500001 when the stored bytes cannot be read.
-    pub(crate) fn document<D: Document>(&self, id: &str) -> Result<Option<(D, ETag)>, HubError> {
+    pub fn document<D: Document>(&self, id: &str) -> Result<Option<(D, ETag)>, HubError> {
         let meta = self.context.meta.borrow().clone();
         let stored = meta.document(self.context.hub.id(), &DocumentKey::of::<D>(id));
         stored
             .map(|stored| Ok((read(stored)?, stored.etag)))
             .transpose()
+    }
+
+    /// All documents of a kind with their ids and versions, by id, as this node knows them.
+    ///
+    /// # Errors
+    /// As [`HubClient::document`].
+    pub fn documents<D: Document>(&self) -> Result<Vec<(String, D, ETag)>, HubError> {
+        let meta = self.context.meta.borrow().clone();
+        let all = meta.documents.get(&self.context.hub.id()).into_iter();
+        let all = all.flat_map(|all| all.of_kind(D::KIND));
+        all.map(|(id, stored)| Ok((id.to_owned(), read(stored)?, stored.etag)))
+            .collect()
+    }
+
+    /// A number that grows with every change of the hub's settings and documents, to cache decoded ones by.
+    pub fn revision(&self) -> u64 {
+        self.context
+            .settings()
+            .map_or(0, |settings| settings.revision)
     }
 
     /// Replaces a document by what `change` makes of it; `None` stands for no document. `change` is called again when
@@ -30,7 +49,7 @@ impl HubClient {
     /// # Errors
     /// Those of `change`; 412001 when the precondition fails, 400004 past the hub's budget, 409000 before the cluster's
     /// upgrade is finished. 503001 when the change was made, or may have been, and a partition has no leader.
-    pub(crate) async fn update_document<D: Document>(
+    pub async fn update_document<D: Document>(
         &self,
         id: &str,
         precondition: Precondition,

@@ -38,7 +38,7 @@ const MAX_PAGE_FILES: usize = 250;
 impl HubClient {
     /// The section `files` of the hub's settings.
     pub fn file_settings(&self) -> FileStoreSettings {
-        self.context.file_settings()
+        self.context.stored::<FileStoreSettings>()
     }
 
     /// The file of this name.
@@ -46,7 +46,7 @@ impl HubClient {
     /// # Errors
     /// 503001 when its partition has no leader.
     pub async fn file(&self, name: &FileName) -> Result<Option<StoredFile>, HubError> {
-        if !self.context.has_file_level() {
+        if !self.context.has_documents() {
             return Ok(None);
         }
         self.ask(self.partition_of_file(name)?, ReadFile(name.clone()))
@@ -64,7 +64,7 @@ impl HubClient {
         after: Option<&FileName>,
         most: usize,
     ) -> Result<Vec<StoredFile>, HubError> {
-        if !self.context.has_file_level() {
+        if !self.context.has_documents() {
             return Ok(Vec::new());
         }
         let most = most.min(MAX_PAGE_FILES);
@@ -175,15 +175,6 @@ impl HubClient {
         Ok(first.chain(pieces).map_err(io::Error::other).boxed())
     }
 
-    pub(super) fn require_file_level(&self) -> Result<(), HubError> {
-        if self.context.has_file_level() {
-            return Ok(());
-        }
-        let reason =
-            "the hub stores files once all nodes are upgraded: run `roost cluster upgrade`";
-        Err(HubError::new(ErrorCode::GenericConflict, reason))
-    }
-
     fn partition_of_file(&self, name: &FileName) -> Result<PartitionId, HubError> {
         match self.partition_count() {
             0 => Err(self.context.absent()),
@@ -197,7 +188,7 @@ impl HubClient {
         partition: PartitionId,
         command: FileCommand,
     ) -> Result<FileOutcome, FileError> {
-        self.require_file_level()?;
+        self.context.require_documents("stores files")?;
         let (give_up, may_repeat) = (Instant::now() + ELECTION_TIMEOUT, command.is_idempotent());
         loop {
             match self.ask(partition, ChangeFiles(command.clone())).await {

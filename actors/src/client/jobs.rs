@@ -9,6 +9,7 @@ mod transfers;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use roost_model::document::JobSettings;
 use roost_model::job::{Job, JobId, JobTargets, ShareReport};
 use roost_model::query::Source;
 use roost_model::{ErrorCode, PartitionId, Patch};
@@ -33,13 +34,14 @@ impl HubClient {
     /// 400004 with the draft's first fault, 409104 for an id that is taken, 429004 past the limit of active jobs,
     /// 409000 before the cluster's upgrade is finished.
     pub async fn create_job(&self, id: JobId, draft: JobDraft) -> Result<JobView, HubError> {
-        self.require_job_level()?;
+        self.context
+            .require_documents("has jobs and configurations")?;
         let spec = self.specify(draft).await?;
         let create = CatalogCommand::Create {
             id,
             spec: Box::new(spec.clone()),
             partitions: self.partition_count(),
-            max_active: self.context.job_settings().max_active_jobs,
+            max_active: self.context.stored::<JobSettings>().max_active_jobs,
         };
         let job = self.change_job(create).await?;
         Ok(JobView { job, spec })
@@ -50,7 +52,8 @@ impl HubClient {
     /// # Errors
     /// 400004 with the draft's first fault.
     pub async fn preview_job(&self, draft: JobDraft) -> Result<Preview, HubError> {
-        self.require_job_level()?;
+        self.context
+            .require_documents("has jobs and configurations")?;
         let spec = self.specify(draft).await?;
         let patches = self.sample_patches(&spec)?;
         let mut preview = self.preview(&spec.targets, spec.source, patches).await?;
@@ -66,7 +69,7 @@ impl HubClient {
     /// # Errors
     /// 503001 when a partition has no leader.
     pub async fn job(&self, id: &JobId) -> Result<Option<JobView>, HubError> {
-        if !self.context.has_file_level() {
+        if !self.context.has_documents() {
             return Ok(None);
         }
         let mut view = self.ask(CATALOG, ReadJob(id.clone())).await?;
@@ -85,7 +88,7 @@ impl HubClient {
         before: Option<u64>,
         most: u32,
     ) -> Result<Vec<JobView>, HubError> {
-        if !self.context.has_file_level() {
+        if !self.context.has_documents() {
             return Ok(Vec::new());
         }
         let before = before.unwrap_or(u64::MAX);
@@ -125,7 +128,7 @@ impl HubClient {
         id: &JobId,
         request: fn(&Job) -> JobRequest,
     ) -> Result<JobView, HubError> {
-        let found = match self.context.has_file_level() {
+        let found = match self.context.has_documents() {
             true => self.ask(CATALOG, ReadJob(id.clone())).await?,
             false => None,
         };
@@ -220,14 +223,6 @@ impl HubClient {
             .into_iter()
             .for_each(|one| sum.add(one));
         Ok(sum)
-    }
-
-    pub(super) fn require_job_level(&self) -> Result<(), HubError> {
-        let reason = "the hub has jobs and configurations once all nodes are upgraded: run `roost cluster upgrade`";
-        let has_level = self.context.has_file_level();
-        has_level
-            .then_some(())
-            .ok_or_else(|| HubError::new(ErrorCode::GenericConflict, reason))
     }
 
     async fn change_job(&self, command: CatalogCommand) -> Result<Job, HubError> {

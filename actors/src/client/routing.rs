@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use roost_cluster::{MetaCommand, MetaState};
-use roost_model::routing::{EndpointKind, Health, HubRouting, InvalidRouting, Routing};
+use roost_model::routing::{
+    EndpointKind, Health, HubRouting, InvalidRouting, RouteSource, Routing,
+};
 use roost_model::{ErrorCode, Precondition};
 
 use super::HubClient;
@@ -41,13 +43,17 @@ impl HubClient {
         precondition: Precondition,
     ) -> Result<Arc<HubRouting>, HubError> {
         let mut sources = document.routes.iter().map(|route| route.source);
-        if sources
-            .any(|source| source == roost_model::routing::RouteSource::DeviceJobLifecycleEvents)
-        {
-            self.require_job_level()?;
+        if sources.any(|source| {
+            matches!(
+                source,
+                RouteSource::DeviceJobLifecycleEvents | RouteSource::DigitalTwinChangeEvents
+            )
+        }) {
+            self.context
+                .require_documents("routes events of jobs and digital twins")?;
         }
         if writes_own_files(&document) {
-            self.require_file_level()?;
+            self.context.require_documents("stores files")?;
         }
         let unit = self.context.hub.id();
         let version = |meta: &MetaState| meta.routing.get(&unit).map(|routing| routing.etag);
@@ -107,7 +113,7 @@ impl HubClient {
                 .as_deref()
                 .is_some_and(|url| url.starts_with("hub:"));
             let checked = match &self.context.node.connector {
-                _ if is_own && !self.context.has_file_level() => {
+                _ if is_own && !self.context.has_documents() => {
                     Err("hub:// needs all nodes upgraded: run `roost cluster upgrade`".to_owned())
                 }
                 Some(connector) => connector.check(kind, endpoint),

@@ -3,7 +3,9 @@
 use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
-use roost_model::document::{FileStoreSettings, JobSettings, SettingsSection, TunnelSettings};
+use roost_model::document::{
+    FileStoreSettings, JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+};
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -17,6 +19,8 @@ const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<TunnelSettings>(PhantomData),
     &SectionOf::<JobSettings>(PhantomData),
     &SectionOf::<FileStoreSettings>(PhantomData),
+    &SectionOf::<MqttSettings>(PhantomData),
+    &SectionOf::<ThrottleSettings>(PhantomData),
 ];
 
 /// A [`SettingsSection`] without its type.
@@ -25,6 +29,9 @@ trait Section: Sync {
 
     /// Its settings, and their version once they were changed.
     fn read(&self, hub: &HubClient) -> Result<(Value, Option<ETag>), HubError>;
+
+    /// The changes that bring it down to the hub's ceilings.
+    fn lowering(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError>;
 
     /// Checks the changes, and says whether they change anything.
     fn check(&self, hub: &HubClient, changes: &Value) -> Result<bool, HubError>;
@@ -48,9 +55,27 @@ impl<S: SettingsSection> Section for SectionOf<S> {
         Ok((to_json(&section.unwrap_or_default())?, version))
     }
 
+    fn lowering(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError> {
+        let excess = hub.ceilings()?.excess_of(&hub.section::<S>()?).into_iter();
+        Ok(excess
+            .map(|(key, most)| (key[S::NAME.len() + 1..].to_owned(), most))
+            .collect())
+    }
+
     fn check(&self, hub: &HubClient, changes: &Value) -> Result<bool, HubError> {
         let before = hub.section::<S>()?;
-        let is_changed = before.changed(changes).map_err(invalid)? != before;
+        let after = before.changed(changes).map_err(invalid)?;
+        let is_changed = after != before;
+        if let Some((key, most)) = hub
+            .ceilings()?
+            .excess_of(&after)
+            .pop()
+            .filter(|_| is_changed)
+        {
+            let problem =
+                format!("must be at most {most}, the ceiling that the cluster's operator has set");
+            return Err(invalid(InvalidConfiguration::Setting { key, problem }));
+        }
         if is_changed && hub.context.meta.borrow().level < S::KIND.level() {
             let reason = format!(
                 "{}.* cannot be set before the cluster's upgrade is finished",
@@ -86,6 +111,17 @@ impl HubClient {
     pub fn section<S: SettingsSection>(&self) -> Result<S, HubError> {
         let stored = self.document("")?;
         Ok(stored.map(|(section, _)| section).unwrap_or_default())
+    }
+
+    /// Brings the sections down to the hub's ceilings.
+    pub(super) async fn lower_sections(&self) -> Result<(), HubError> {
+        for section in SECTIONS {
+            let changes = section.lowering(self)?;
+            if !changes.is_empty() {
+                section.write(self, &changes.into()).await?;
+            }
+        }
+        Ok(())
     }
 
     /// All settings, and the version of the part that was changed last.

@@ -6,12 +6,13 @@
 //!             receipts ◄──────────────── answers, in order ◄─────────────┘
 //! ```
 //!
-//! When the pipe breaks or the leader changes, the link finds the new leader, reattaches its sessions
-//! (`ConfirmSessions`) and resends every unanswered record with its old sequence number. The partition drops
-//! duplicates. The devices' sockets stay open.
+//! When the pipe breaks or the leader changes, the link finds the new leader, resends every unanswered
+//! record with its old sequence number and [confirms](confirm) its sessions. The partition drops duplicates. The
+//! devices' sockets stay open.
 //!
 //! [`LinkMachine`] holds the rules as a pure state machine. The task in this file performs its actions.
 
+mod confirm;
 mod frames;
 mod machine;
 mod pipe;
@@ -24,16 +25,16 @@ use std::time::Duration;
 
 use roost_model::{NodeId, PartitionId};
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::twin::desired::catch_up_all;
-use crate::ask;
 use crate::node::link::{LinkHandle, LinkMessage, Submission};
-use crate::node::session::EdgeSession;
+use crate::node::metrics::Population;
 use crate::node::{Context, metrics};
-use crate::wire::session::{CloseReason, ConfirmSessions};
+use crate::wire::session::CloseReason;
 use crate::wire::telemetry::append_frame;
+use confirm::{confirm_all, confirm_sessions};
 use frames::LinkRecord;
 use machine::{AttachFailure, LinkAction, LinkEffect, LinkEvent, LinkMachine};
 use pipe::{Pipe, PipeEnd};
@@ -42,6 +43,8 @@ use pipe::{Pipe, PipeEnd};
 const QUEUE: usize = 8192;
 /// A frame has at most this many records.
 const FRAME_RECORDS: usize = 512;
+/// So many sessions are confirmed before records are sent.
+const FEW_SESSIONS: usize = 256;
 /// The pause before the link connects again.
 const RECONNECT_DELAY: Duration = Duration::from_millis(10);
 /// The interval at which a link that waits for a leader's answer checks whether that node still leads.
@@ -51,10 +54,10 @@ struct LinkTask {
     context: Arc<Context>,
     partition: PartitionId,
     queue: mpsc::Receiver<LinkMessage>,
-    /// The sessions to reattach; empty except while the link connects.
-    sessions: Vec<Arc<EdgeSession>>,
+    confirming: Population,
     pipe: Option<Pipe>,
-    catching_up: Option<JoinHandle<()>>,
+    /// The pass over the sessions for the present pipe.
+    pass: Option<AbortOnDropHandle<()>>,
 }
 
 // === impl LinkHandle ===
@@ -67,16 +70,17 @@ impl LinkHandle {
             .entry(partition)
             .or_insert_with(|| {
                 let (queue, waiting) = mpsc::channel(QUEUE);
+                let confirming = Population::default();
                 let link = LinkTask {
                     context: Arc::clone(context),
                     partition,
                     queue: waiting,
-                    sessions: Vec::new(),
+                    confirming: confirming.clone(),
                     pipe: None,
-                    catching_up: None,
+                    pass: None,
                 };
                 context.spawn(link.run());
-                LinkHandle { queue }
+                LinkHandle { queue, confirming }
             })
             .clone()
     }
@@ -102,7 +106,7 @@ impl LinkTask {
             LinkEffect::Complete(frame) => {
                 frame
                     .outcomes()
-                    .for_each(|(submission, is_stored)| submission.complete(is_stored));
+                    .for_each(|(submission, rejection)| submission.complete(rejection));
             }
             LinkEffect::Cancel(submission) => {
                 let reason = submission.session.close_reason();
@@ -134,8 +138,10 @@ impl LinkTask {
     ) -> Option<LinkEvent<Submission>> {
         Some(match action {
             LinkAction::Idle => LinkEvent::Woken(self.queue.recv().await?),
-            LinkAction::FindLeader => self.find_leader(),
-            LinkAction::Probe { leader, timeout } => self.probe_leader(leader, timeout).await,
+            LinkAction::FindLeader => {
+                let leader = self.context.hub.route(self.partition);
+                leader.map_or(LinkEvent::LeaderUnreachable, LinkEvent::LeaderFound)
+            }
             LinkAction::Reattach { leader, timeout } => {
                 self.reattach_sessions(leader, timeout).await
             }
@@ -154,7 +160,7 @@ impl LinkTask {
                 exchanged.await.unwrap_or(Some(LinkEvent::PipeEnded))?
             }
             LinkAction::Disconnect => {
-                (self.pipe, self.sessions) = (None, Vec::new());
+                (self.pipe, self.pass) = (None, None);
                 tokio::time::sleep(RECONNECT_DELAY).await;
                 self.ready_event()
             }
@@ -187,84 +193,42 @@ impl LinkTask {
         LinkEvent::Ready { has_sessions }
     }
 
-    fn find_leader(&mut self) -> LinkEvent<Submission> {
-        let Some(leader) = self.context.hub.route(self.partition) else {
-            return LinkEvent::LeaderUnreachable;
-        };
-        self.sessions = self.context.sessions.of(self.partition);
-        let sessions = self.sessions.len();
-        LinkEvent::LeaderFound { leader, sessions }
-    }
-
-    async fn probe_leader(&mut self, leader: NodeId, timeout: Duration) -> LinkEvent<Submission> {
-        if let Err(failure) = self.confirm_sessions(leader, &[], timeout).await {
-            return LinkEvent::AttachFailed(failure);
-        }
-        self.sessions = self.context.sessions.of(self.partition);
-        LinkEvent::Probed(leader)
-    }
-
-    /// Confirms the sessions at the leader, and closes those that have ended there.
+    /// Confirms a few sessions before any record is sent, so that they learn exactly why they have ended. Many are
+    /// confirmed beside the records.
     async fn reattach_sessions(
         &mut self,
         leader: NodeId,
         timeout: Duration,
     ) -> LinkEvent<Submission> {
-        let sessions = std::mem::take(&mut self.sessions);
-        let verdicts = match self.confirm_sessions(leader, &sessions, timeout).await {
-            Ok(verdicts) => verdicts,
-            Err(failure) => return LinkEvent::AttachFailed(failure),
+        let (context, partition, deadline) =
+            (&self.context, self.partition, Instant::now() + timeout);
+        let few = context.sessions.of_few(partition, FEW_SESSIONS);
+        let confirmed = tokio::select! {
+            confirmed = confirm_sessions(context, partition, few.as_deref().unwrap_or_default(), deadline) => confirmed,
+            () = self.leader_changed(leader) => return LinkEvent::AttachFailed(AttachFailure::NotLeader),
         };
-        for (session, verdict) in sessions.iter().zip(verdicts) {
-            if let Some(reason) = verdict {
-                tracing::info!(identity = %session.identity, %reason, "a session did not survive");
-                session.close(reason);
+        match confirmed {
+            Ok(()) => metrics::link_connected(&context.hub),
+            Err(_) if Instant::now() >= deadline => {
+                return LinkEvent::AttachFailed(AttachFailure::TimedOut);
             }
+            Err(_) => return LinkEvent::AttachFailed(AttachFailure::NotLeader),
         }
-        metrics::link_connected(&self.context.hub, sessions.len());
-        self.catch_up_desired(sessions);
+        let (context, confirming) = (Arc::clone(context), self.confirming.clone());
+        let pass = match few {
+            Some(sessions) => {
+                tokio::spawn(async move { catch_up_all(&context, partition, &sessions).await })
+            }
+            None => tokio::spawn(confirm_all(context, partition, confirming.join())),
+        };
+        self.pass = Some(AbortOnDropHandle::new(pass));
         LinkEvent::Reattached(leader)
-    }
-
-    /// Returns for each session why it has ended, or `None` if it goes on.
-    async fn confirm_sessions(
-        &self,
-        leader: NodeId,
-        sessions: &[Arc<EdgeSession>],
-        timeout: Duration,
-    ) -> Result<Vec<Option<CloseReason>>, AttachFailure> {
-        let request = ConfirmSessions {
-            node: self.context.cluster.me(),
-            incarnation: self.context.cluster.incarnation(),
-            sessions: sessions
-                .iter()
-                .map(|session| (session.identity.clone(), session.epoch))
-                .collect(),
-        };
-        let deadline = Instant::now() + timeout;
-        let answer = tokio::select! {
-            answer = ask::leader_once(&self.context, self.partition, request, deadline) => answer,
-            () = self.leader_changed(leader) => return Err(AttachFailure::NotLeader),
-        };
-        match answer {
-            Ok(verdicts) => Ok(verdicts),
-            Err(_) if Instant::now() >= deadline => Err(AttachFailure::TimedOut),
-            Err(_) => Err(AttachFailure::NotLeader),
-        }
     }
 
     /// Resolves when the partition's route no longer points to `leader`.
     async fn leader_changed(&self, leader: NodeId) {
         while self.context.hub.route(self.partition) == Some(leader) {
             tokio::time::sleep(ROUTE_POLL).await;
-        }
-    }
-
-    /// Fetches changes of desired properties, whose notifications may have been lost with the previous leader.
-    fn catch_up_desired(&mut self, sessions: Vec<Arc<EdgeSession>>) {
-        let task = catch_up_all(Arc::clone(&self.context), sessions);
-        if let Some(previous) = self.catching_up.replace(self.context.runtime.spawn(task)) {
-            previous.abort();
         }
     }
 }

@@ -6,25 +6,30 @@ mod prove;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_model::throttle::OperationClass;
 use roost_model::{Channel, Channels, Event, Identity};
 
 use super::telemetry::with_model_id;
 use super::twin::desired::forward_due;
 use super::{DeviceClient, close_if_superseded};
 use crate::ask;
+use crate::node::admission::Turn;
 use crate::node::auth::stranger::conceal_identity;
 use crate::node::link::{LinkHandle, LinkMessage};
 use crate::node::session::EdgeSession;
+use crate::node::throttle::Demand;
 use crate::node::{Context, ServeAtNode};
 use crate::wire::credential::Credential;
 use crate::wire::error::HubError;
 use crate::wire::reply::ReplyPort;
 use crate::wire::session::{
-    ATTACH_DEADLINE, AttachSession, CheckSessionsHeld, CloseSession, EdgeAnswer,
-    PromptConfirmation, SetSubscriptions,
+    ATTACH_DEADLINE, AttachSession, CheckSessionsHeld, Claim, CloseSession, CloseSessions,
+    ConnectSession, EdgeAnswer, PromptConfirmation, SetSubscriptions,
 };
 use crate::wire::trouble::TroubleKind;
 
+/// How long a connection waits for the hub's rate of connects.
+const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
 const SUBSCRIBE_DEADLINE: Duration = Duration::from_secs(8);
 
 /// The parameters of a device's connection.
@@ -52,6 +57,40 @@ impl DeviceClient {
     /// identity is disabled, and 404001 or 404010 when a policy's token names one that is not there. Transient codes
     /// when the partition has no leader.
     pub async fn attach(&self, options: AttachOptions) -> Result<Arc<EdgeSession>, HubError> {
+        let turn = self.wait_for_turn(&options.identity).await?;
+        self.connect(turn, options, "", Claim::Credential { auth_chain: None })
+            .await
+    }
+
+    /// Waits until the hub's limits and the leader's load let a device connect. A caller that gives up costs nothing.
+    ///
+    /// # Errors
+    /// 429001 above a limit, 503001 when the leader is busy.
+    pub async fn wait_for_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
+        let demand = Demand {
+            class: OperationClass::Connect,
+            count: 1,
+            identity: Some(identity),
+            device: None,
+        };
+        self.context.throttle(demand, CONNECT_PATIENCE).await?;
+        self.context
+            .newcomer_turn(self.context.home(identity)?)
+            .await
+    }
+
+    /// As [`DeviceClient::attach`] when the turn has come, with the client's address for the identity's history. It must
+    /// run to its end.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::attach`]; 409000 for a claim that not all nodes know yet.
+    pub async fn connect(
+        &self,
+        _turn: Turn,
+        options: AttachOptions,
+        peer: &str,
+        claim: Claim,
+    ) -> Result<Arc<EdgeSession>, HubError> {
         let context = &self.context;
         let identity = options.identity.clone();
         let partition = context.home(&identity)?;
@@ -70,10 +109,25 @@ impl DeviceClient {
             model_id: options.model_id.clone(),
             will,
         };
-        let answer = ask::leader(context, partition, request, ATTACH_DEADLINE).await;
+        let is_credential = matches!(claim, Claim::Credential { .. });
+        let answer = if is_credential && !context.has_documents() {
+            ask::leader(context, partition, request, ATTACH_DEADLINE).await
+        } else {
+            context.require_documents("serves plain MQTT")?;
+            let request = ConnectSession {
+                attach: request,
+                peer: format!("{peer:.64}"),
+                claim,
+            };
+            ask::leader(context, partition, request, ATTACH_DEADLINE).await
+        };
         let refused = |error| {
+            context.refund_connect();
             self.refused(&identity, TroubleKind::ConnectionRefused, &error);
-            conceal_identity(context, &identity, &credential, error)
+            match is_credential {
+                true => conceal_identity(context, &identity, &credential, error),
+                false => error,
+            }
         };
         let attached = answer.map_err(refused)?;
         let session = EdgeSession::new(identity, partition, options.model_id, attached);
@@ -81,9 +135,10 @@ impl DeviceClient {
         context.sessions.insert(Arc::clone(&session));
         // A deletion closes only the sessions that are in the table by then.
         context.check_not_deleted()?;
-        if let Some(permit) = LinkHandle::of(context, partition).reserve().await {
-            permit.send(LinkMessage::Attached);
-        }
+        // A link with a full queue is awake.
+        let _ = LinkHandle::of(context, partition)
+            .queue
+            .try_send(LinkMessage::Attached);
         Ok(session)
     }
 
@@ -112,6 +167,7 @@ impl DeviceClient {
             epoch: session.epoch,
             channels,
         };
+        let _turn = self.context.attached_turn(session.partition).await;
         let answer = ask::leader(
             &self.context,
             session.partition,
@@ -145,6 +201,17 @@ impl ServeAtNode for CloseSession {
         } else {
             EdgeAnswer::NoSession
         });
+    }
+}
+
+impl ServeAtNode for CloseSessions {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let close = |(identity, epoch): &(Identity, _)| {
+            context
+                .sessions
+                .close(self.partition, identity, *epoch, self.reason)
+        };
+        reply.send(self.sessions.iter().map(close).collect());
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use roost_model::throttle::OperationClass;
 use roost_model::{Event, Identity, MessageSource, Origin, SystemProperty, encode_record};
 use tokio::sync::oneshot;
 
@@ -12,26 +13,50 @@ use crate::ask;
 use crate::node::auth::stranger::conceal_identity;
 use crate::node::link::{LinkHandle, LinkMessage, SendFailure, Submission};
 use crate::node::session::EdgeSession;
+use crate::node::throttle::Demand;
 use crate::wire::credential::Credential;
 use crate::wire::error::HubError;
 use crate::wire::session::CloseReason;
 use crate::wire::telemetry::SendEvents;
 use crate::wire::trouble::TroubleKind;
 
+/// How long an event waits for the hub's rate.
+const THROTTLE_PATIENCE: Duration = Duration::from_secs(30);
 const SEND_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Resolves when an event is durable on a majority.
 pub type Receipt = oneshot::Receiver<Result<(), SendFailure>>;
 
 impl DeviceClient {
-    /// Queues an event behind the session's earlier ones, waiting for room.
+    /// Queues an event behind the session's earlier ones, waiting for room and for the rates of device and hub.
     ///
     /// # Errors
-    /// The reason why the session is over.
+    /// The reason why the session is over; a limit that it has waited for in vain.
     pub async fn send(
         &self,
         session: &Arc<EdgeSession>,
         event: Event,
+    ) -> Result<Receipt, SendFailure> {
+        self.queue_event(session, event, true).await
+    }
+
+    /// As [`DeviceClient::send`], but fails at once above a rate.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::send`].
+    pub async fn try_send(
+        &self,
+        session: &Arc<EdgeSession>,
+        event: Event,
+    ) -> Result<Receipt, SendFailure> {
+        self.queue_event(session, event, false).await
+    }
+
+    async fn queue_event(
+        &self,
+        session: &Arc<EdgeSession>,
+        event: Event,
+        may_wait: bool,
     ) -> Result<Receipt, SendFailure> {
         let event = with_model_id(event, session.model_id.as_deref());
         let link = LinkHandle::of(&self.context, session.partition);
@@ -40,6 +65,19 @@ impl DeviceClient {
         if let Some(reason) = session.close_reason() {
             return Err(SendFailure::Closed(reason));
         }
+        let (identity, device) = (Some(&session.identity), Some(&session.telemetry_rate));
+        let demand = Demand {
+            class: OperationClass::Telemetry,
+            count: 1,
+            identity,
+            device,
+        };
+        let passed = match may_wait && self.context.is_throttling() {
+            // Boxed, so that the future of a send without limits stays small.
+            true => Box::pin(self.context.throttle(demand, THROTTLE_PATIENCE)).await,
+            false => self.context.try_throttle(demand),
+        };
+        passed.map_err(SendFailure::Throttled)?;
         let permit = link
             .reserve()
             .await

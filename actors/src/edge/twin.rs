@@ -5,11 +5,14 @@ mod reports;
 
 use std::time::Duration;
 
+use roost_model::feed::{Category, Operation};
+use roost_model::throttle::OperationClass;
 use roost_model::{PartitionId, Twin};
 
 use super::{DeviceClient, close_if_superseded};
 use crate::ask;
 use crate::node::session::EdgeSession;
+use crate::node::throttle::Demand;
 use crate::wire::error::HubError;
 use crate::wire::request::Request;
 use crate::wire::twin::{FetchOwnTwin, decode_twin};
@@ -22,11 +25,36 @@ impl DeviceClient {
     /// # Errors
     /// 400027 when the session is over; a transient code when the partition has no leader.
     pub async fn twin(&self, session: &EdgeSession) -> Result<Twin, HubError> {
+        self.throttle_twin(session)?;
+        let _turn = self.context.attached_turn(session.partition).await;
         let request = FetchOwnTwin {
             identity: session.identity.clone(),
             epoch: session.epoch,
         };
-        decode_twin(self.ask_for_session(session, request).await?)
+        let twin = self
+            .ask_for_session(session, request)
+            .await
+            .and_then(decode_twin);
+        self.record_twin_operation(session, "readTwin", twin.as_ref().err());
+        twin
+    }
+
+    fn throttle_twin(&self, session: &EdgeSession) -> Result<(), HubError> {
+        let (identity, device) = (Some(&session.identity), Some(&session.twin_rate));
+        Ok(self.context.try_throttle(Demand {
+            class: OperationClass::Twin,
+            count: 1,
+            identity,
+            device,
+        })?)
+    }
+
+    fn record_twin_operation(&self, session: &EdgeSession, name: &str, error: Option<&HubError>) {
+        let operation = Operation::new(Category::D2CTwinOperations, name).of(&session.identity);
+        self.context.record(match error {
+            Some(error) => operation.failed(error.code(), &error.to_string()),
+            None => operation,
+        });
     }
 
     async fn ask_for_session<R: Request<Address = PartitionId>>(

@@ -3,12 +3,12 @@
 use roost_cluster::blocking;
 use roost_model::device_stream::is_agent;
 use roost_model::{
-    AuthKind, AuthScope, Authentication, ConnectionEpoch, ErrorCode, Identity, IdentityRecord,
-    Level, Status, SymmetricKeys,
+    AuthKind, AuthScope, Authentication, ConnectionEpoch, ErrorCode, Grant, Identity,
+    IdentityRecord, Level, Status, SymmetricKeys,
 };
 use roost_partition::{Detach, DetachReason};
 
-use super::Leadership;
+use super::{Leadership, gateway};
 use crate::node::auth;
 use crate::node::auth::Proof;
 use crate::wire::credential::Credential;
@@ -41,7 +41,13 @@ async fn check_admission(
     credential: &Credential,
 ) -> Result<(IdentityRecord, Proof), Refused> {
     let record = leadership.registered(identity)?;
-    let proof = match verify_credential(leadership, &record, credential).await {
+    let gateway =
+        auth::gateway_of(credential, identity).filter(|_| leadership.context.has_documents());
+    let verified = match gateway {
+        Some(gateway) => gateway::verify_token(leadership, identity, gateway, credential).await,
+        None => verify_credential(leadership, &record, credential).await,
+    };
+    let proof = match verified {
         Err(refused) => match (credential, agents_device(leadership, identity)?) {
             (Credential::Certificate(_), Some(device)) => {
                 verify_credential(leadership, &device, credential).await?
@@ -155,19 +161,24 @@ async fn has_device_credential(
 /// Ends a new session whose credential was revoked while it was being attached. `apply` cannot see
 /// this: policies and authorities are not in the partition's log, and a device's keys are not in
 /// its modules' records. Revalidation finds the sessions granted before it ran; this check finds
-/// the later ones.
+/// the later ones. `credential` is none if it was checked against the record that `apply` has compared.
 pub(crate) async fn recheck_grant(
     leadership: &Leadership,
     identity: &Identity,
     epoch: ConnectionEpoch,
-    credential: &Credential,
+    credential: Option<&Credential>,
     proof: &Proof,
 ) -> Result<(), Refused> {
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
-    if settings.grants(&proof.grant, &trust)
-        && has_device_credential(leadership, identity, credential, proof).await?
-    {
+    let holds = match (&proof.grant, credential) {
+        (Grant::Gateway(grant), _) => gateway::upholds(leadership, identity, grant).await?,
+        (_, Some(credential)) => {
+            has_device_credential(leadership, identity, credential, proof).await?
+        }
+        (_, None) => true,
+    };
+    if holds && settings.grants(&proof.grant, &trust) {
         return Ok(());
     }
     let detach = Detach {

@@ -6,12 +6,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::document::{AppliedConfiguration, Layering};
+use roost_model::document::{AppliedConfiguration, ConfigurationStatus, Deployment, Layering};
 use roost_model::twin::{Object, TwinUpdate};
 use roost_model::{ETag, Generation, Identity, Limits, Patch};
-use roost_partition::{JobCommand, Reader, ReconcileTwins, ReconciledTwin, TwinRow};
+use roost_partition::{
+    DeployModules, JobCommand, Reader, ReconcileTwins, ReconciledTwin, RegistryLimits, TwinRow,
+};
 use tokio::time::{Instant, sleep};
 
+use super::deployments::{self, applies};
+use super::identity_quota::remaining_quota;
 use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::{layering, stored_configurations, twins_reconciled};
 use crate::wire::error::{Refused, damaged, not_found};
@@ -35,6 +39,8 @@ struct Inputs {
 struct Reconciler {
     layering: Layering,
     limits: Limits,
+    /// For the modules that deployments create.
+    registry: RegistryLimits,
 }
 
 /// A twin that has to change.
@@ -42,6 +48,7 @@ struct Update {
     identity: Identity,
     generation: Generation,
     result: (Patch, Vec<AppliedConfiguration>),
+    deployment: Option<DeployModules>,
 }
 
 /// Duty: reconciles for as long as the hub has configurations, or twins have had one.
@@ -81,6 +88,10 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         return Ok(false);
     };
     let reconciler = Arc::new(Reconciler {
+        registry: match layering.deployments.is_empty() {
+            true => (&inputs.limits).into(),
+            false => remaining_quota(leadership).await,
+        },
         layering,
         limits: inputs.limits.clone(),
     });
@@ -131,7 +142,7 @@ impl Reconciler {
         changed: &[Identity],
         after: Option<Vec<u8>>,
     ) -> Result<(Vec<Update>, Option<Vec<u8>>), roost_partition::PartitionError> {
-        let updates = reader.map_twins(changed, |_, row| self.update_of(row?))?;
+        let updates = reader.map_twins(changed, |_, row| self.update_of(reader, row?))?;
         let mut updates = Vec::from_iter(updates.into_iter().flatten());
         let Some(after) = after else {
             return Ok((updates, None));
@@ -141,42 +152,88 @@ impl Reconciler {
             changed
                 .binary_search(row.identity())
                 .err()
-                .and_then(|_| self.update_of(row))
+                .and_then(|_| self.update_of(reader, row))
         };
         let (page, cursor) = reader.scan_twins(&after, PAGE_TWINS, look)?;
         updates.extend(page);
         Ok((updates, cursor))
     }
 
-    fn update_of(&self, row: &TwinRow<'_>) -> Option<Update> {
+    fn update_of(&self, reader: &Reader, row: &TwinRow<'_>) -> Option<Update> {
+        let before = row.configurations();
+        let (deployed, configured): (Vec<_>, Vec<_>) =
+            before.iter().cloned().partition(|one| one.is_deployment);
+        let (change, mut after) = self.configure(row, configured);
+        let (deployment, statuses) = self.deploy(reader, row, deployed)?;
+        after.extend(statuses);
+        if change.is_none() && after == before {
+            return None;
+        }
+        Some(Update {
+            identity: row.identity().clone(),
+            generation: row.generation(),
+            result: (
+                change.or_else(|| Patch::new(Object::default(), &self.limits).ok())?,
+                after,
+            ),
+            deployment,
+        })
+    }
+
+    /// The change of the twin's own desired properties, and the statuses of its configurations.
+    fn configure(
+        &self,
+        row: &TwinRow<'_>,
+        before: Vec<AppliedConfiguration>,
+    ) -> (Option<Patch>, Vec<AppliedConfiguration>) {
         let layers = self.layering.layers.iter();
         let matches = Vec::from_iter(
             layers.filter(|layer| layer.condition.as_ref().is_some_and(|one| row.matches(one))),
         );
-        let before = row.configurations();
         if Layering::is_settled(&matches, &before) {
-            return None;
+            return (None, before);
         }
         let (change, after) = self
             .layering
             .reconcile(&matches, &before, row.twin().desired);
+        if change.is_empty() {
+            return (None, after);
+        }
         let fits = |patch: &Patch| {
-            patch.is_empty()
-                || TwinUpdate::check_merge(row.twin(), None, Some(patch), (&self.limits).into())
-                    .is_ok()
+            TwinUpdate::check_merge(row.twin(), None, Some(patch), (&self.limits).into()).is_ok()
         };
-        let result = match Patch::new(change, &self.limits).ok().filter(fits) {
-            Some(patch) => (patch, after),
-            None => (
-                Patch::new(Object::default(), &self.limits).ok()?,
-                Layering::refuse(&before, after),
-            ),
-        };
-        (!result.0.is_empty() || result.1 != before).then(|| Update {
-            identity: row.identity().clone(),
-            generation: row.generation(),
-            result,
-        })
+        match Patch::new(change, &self.limits).ok().filter(fits) {
+            Some(patch) => (Some(patch), after),
+            None => (None, Layering::refuse(&before, after)),
+        }
+    }
+
+    /// The change of an Edge device's modules, and the statuses of its deployments. `None` when they cannot be read.
+    fn deploy(
+        &self,
+        reader: &Reader,
+        row: &TwinRow<'_>,
+        before: Vec<AppliedConfiguration>,
+    ) -> Option<(Option<DeployModules>, Vec<AppliedConfiguration>)> {
+        let matches = deployments::matching(&self.layering, row);
+        let mut after = Deployment::statuses(&matches);
+        let applied = after.iter().filter(|one| applies(one));
+        if !after.iter().any(applies) || applied.eq(before.iter().filter(|one| applies(one))) {
+            return Some((None, after));
+        }
+        let (content, device) = (
+            Deployment::combine(&matches),
+            (row.identity(), row.generation()),
+        );
+        let planned = deployments::plan(reader, device, &content, &self.limits, self.registry);
+        let planned = planned.map_err(damaged).ok()?;
+        for one in after
+            .iter_mut()
+            .filter(|one| planned.is_err() && applies(one))
+        {
+            one.status = ConfigurationStatus::Refused;
+        }
+        Some((planned.ok(), after))
     }
 
     async fn log(
@@ -193,6 +250,10 @@ impl Reconciler {
             {
                 let paths = update.result.1.iter().flat_map(|one| &one.paths);
                 bytes += update.result.0.encoded_len() + paths.map(String::len).sum::<usize>();
+                bytes += update
+                    .deployment
+                    .as_ref()
+                    .map_or(0, DeployModules::size_hint);
                 let known = results.iter().position(|result| *result == update.result);
                 let result = known.unwrap_or(results.len()) as u32;
                 results.extend(known.is_none().then_some(update.result));
@@ -200,6 +261,7 @@ impl Reconciler {
                     identity: update.identity,
                     generation: update.generation,
                     result,
+                    deployment: update.deployment,
                 });
             }
             let (count, limits) = (twins.len(), (&self.limits).into());

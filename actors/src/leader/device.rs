@@ -15,6 +15,7 @@ use super::Leadership;
 use super::activity::{Activity, ActivityGuard};
 use super::pump::PumpHandle;
 use super::pump::protocol::PumpCommand;
+use crate::node::throttle::bucket::DeviceRate;
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{AtDeviceActor, Request};
@@ -52,6 +53,8 @@ pub(crate) struct Device {
     /// Notified when the device may have a new subscription.
     pub(super) subscribed: Arc<Notify>,
     pub(super) pump: Option<PumpHandle>,
+    /// Of its telemetry without a session, through whichever node that comes.
+    pub(super) telemetry_rate: Arc<DeviceRate>,
 }
 
 impl Actor for DeviceActor {
@@ -70,6 +73,7 @@ impl Actor for DeviceActor {
             myself: DeviceRef { actor, activity },
             subscribed: Arc::default(),
             pump: None,
+            telemetry_rate: Arc::default(),
         })
     }
 
@@ -111,6 +115,12 @@ impl Device {
         task: impl Future<Output = Result<A, Refused>> + Send + 'static,
     ) {
         self.spawn(task.map(|result| reply.send_result(result)));
+    }
+
+    /// Wakes everything that waits for the device to subscribe.
+    pub(super) fn note_subscribed(&mut self) {
+        self.subscribed.notify_waiters();
+        self.wake_pump();
     }
 
     /// Starts a pump if there is something to deliver, and to whom.

@@ -112,6 +112,9 @@ impl ServeAtLeader for VerifyStreamCredential {
                     then.all(|thumbprint| now.contains(thumbprint))
                 })
             }
+            (Grant::Gateway(grant), _) => {
+                super::gateway::upholds(leadership, identity, grant).await?
+            }
             // The stream's host checks these against the hub's settings.
             (Grant::Authority(_), Authentication::CertificateAuthority)
             | (Grant::Policy { .. }, _) => true,

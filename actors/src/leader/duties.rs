@@ -3,8 +3,8 @@
 use futures::future::BoxFuture;
 
 use super::{
-    Leadership, configurations, events, files, jobs, partition, query, queue, readers, revocation,
-    routing,
+    Leadership, configurations, events, files, gateway, jobs, partition, query, queue, readers,
+    revocation, routing,
 };
 
 /// The function is called before the term's first request is served, so it can subscribe to events
@@ -15,6 +15,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(partition::tick_actor(leader)),
     |leader| Box::pin(partition::watch_edges(leader)),
     |leader| Box::pin(revocation::revalidate_on_change(leader)),
+    |leader| Box::pin(gateway::revalidate_children(leader)),
     |leader| Box::pin(readers::collect_leases(leader)),
     |leader| Box::pin(queue::resume::wake_receivers(leader)),
     |leader| Box::pin(queue::sweep::sweep_expired(leader)),

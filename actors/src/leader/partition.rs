@@ -9,26 +9,27 @@
 //! The actor lives for one term. Durable state is in the partition's tables, from which its own is
 //! rebuilt.
 
+mod lost;
 mod unconfirmed;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
 use roost_cluster::rpc::LinkEvent;
-use roost_model::{ConnectionEpoch, Identity, NodeId};
-use roost_partition::PartitionError;
+use roost_model::{Identity, NodeId};
+use roost_partition::EndedSession;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
 use super::Leadership;
 use super::activity::Activity;
-use super::device::{DeviceActor, DeviceJob, DeviceRef};
+use super::device::{Device, DeviceActor, DeviceJob, DeviceRef};
 use crate::node::metrics;
 use crate::wire::reply::ReplyPort;
 use crate::wire::session::{CloseReason, ConfirmSessions};
-use unconfirmed::{UnconfirmedSessions, check_granted, detach_unconfirmed, prompt_confirmation};
+use unconfirmed::UnconfirmedSessions;
 
 const TICK: Duration = Duration::from_secs(1);
 
@@ -41,10 +42,14 @@ pub(crate) enum PartitionMessage {
     /// The link to a node broke: its sessions must be confirmed anew.
     EdgeLost(NodeId),
     /// A session was granted to an edge.
-    Granted(Identity, ConnectionEpoch),
-    /// An edge does not seem to hold a session.
-    MarkUnconfirmed(Identity, ConnectionEpoch),
-
+    Granted(EndedSession),
+    /// A device has attached or subscribed. Its actor is activated only to deliver messages.
+    Subscribed {
+        identity: Identity,
+        has_messages: bool,
+    },
+    /// Their edges do not seem to hold these sessions.
+    MarkUnconfirmed(Vec<EndedSession>),
     /// Time to look after unconfirmed sessions and idle actors.
     Tick,
 }
@@ -59,9 +64,6 @@ pub(crate) struct State {
     leadership: Leadership,
     devices: HashMap<Identity, Active>,
     unconfirmed: UnconfirmedSessions,
-    /// Edges that were lost and have not named their sessions since. They may hold some that ended meanwhile,
-    /// and of which they could not be told.
-    unheard: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -80,20 +82,11 @@ impl Actor for PartitionActor {
         _myself: ActorRef<PartitionMessage>,
         leadership: Leadership,
     ) -> Result<State, ActorProcessingErr> {
-        let grace = leadership.context.timings.session_grace;
-        let unconfirmed = UnconfirmedSessions::all(leadership.reader(), Instant::now() + grace)?;
-        tracing::debug!(
-            partition = %leadership.partition(),
-            term = leadership.term,
-            sessions = unconfirmed.len(),
-            "leading"
-        );
-
+        tracing::debug!(partition = %leadership.partition(), term = leadership.term, "leading");
         Ok(State {
+            unconfirmed: UnconfirmedSessions::all(leadership.clone()),
             leadership,
             devices: HashMap::new(),
-            unconfirmed,
-            unheard: BTreeSet::new(),
         })
     }
 
@@ -108,19 +101,26 @@ impl Actor for PartitionActor {
                 state.activate(&myself, identity)?.device.send_job(job)
             }
             PartitionMessage::Confirm(request, reply) => {
-                reply.send(state.confirm_sessions(&request)?)
+                reply.send(state.unconfirmed.confirm(&request))
             }
-            PartitionMessage::EdgeLost(node) => state.edge_lost(node)?,
-            PartitionMessage::Granted(identity, epoch) => state.unconfirmed.grant(identity, epoch),
-            PartitionMessage::MarkUnconfirmed(identity, epoch) => {
-                // Its edge is asked at the next tick, before it can be too late.
-                let deadline = state.grace().max(Instant::now() + 3 * TICK);
-                state
-                    .unconfirmed
-                    .mark_unconfirmed(identity, epoch, deadline);
+            PartitionMessage::EdgeLost(node) => state.unconfirmed.mark_edge(node),
+            PartitionMessage::Granted(session) => state.unconfirmed.grant(session),
+            PartitionMessage::Subscribed {
+                identity,
+                has_messages,
+            } => {
+                if has_messages || state.devices.contains_key(&identity) {
+                    state
+                        .activate(&myself, identity)?
+                        .device
+                        .send_job(Box::new(Device::note_subscribed));
+                }
             }
-
-            PartitionMessage::Tick => state.tick(),
+            PartitionMessage::MarkUnconfirmed(sessions) => state.unconfirmed.mark(sessions),
+            PartitionMessage::Tick => {
+                state.unconfirmed.tick();
+                state.passivate(Instant::now());
+            }
         }
         Ok(())
     }
@@ -147,24 +147,6 @@ impl Actor for PartitionActor {
 // === impl State ===
 
 impl State {
-    fn confirm_sessions(
-        &mut self,
-        request: &ConfirmSessions,
-    ) -> Result<Vec<Option<CloseReason>>, PartitionError> {
-        if self
-            .leadership
-            .context
-            .cluster
-            .network()
-            .is_up(request.node)
-        {
-            self.unheard.remove(&request.node);
-        }
-        let reader = self.leadership.reader();
-        self.unconfirmed
-            .confirm(reader, request.node, request.incarnation, &request.sessions)
-    }
-
     /// The device's actor, activated if it is not.
     fn activate(
         &mut self,
@@ -194,37 +176,6 @@ impl State {
                 }))
             }
         }
-    }
-
-    fn edge_lost(&mut self, node: NodeId) -> Result<(), ActorProcessingErr> {
-        self.unheard.insert(node);
-        let deadline = self.grace();
-        Ok(self
-            .unconfirmed
-            .mark_edge_unconfirmed(self.leadership.reader(), node, deadline)?)
-    }
-
-    /// The deadline for sessions that become unconfirmed now.
-    fn grace(&self) -> Instant {
-        Instant::now() + self.leadership.context.timings.session_grace
-    }
-
-    fn tick(&mut self) {
-        let now = Instant::now();
-        for gone in self.unconfirmed.take_expired(now) {
-            tokio::spawn(detach_unconfirmed(self.leadership.clone(), gone));
-        }
-        for (edge, granted) in self
-            .unconfirmed
-            .take_due_grants(self.leadership.reader(), now)
-        {
-            tokio::spawn(check_granted(self.leadership.clone(), edge, granted));
-        }
-        let unconfirmed = self.unconfirmed.edges(self.leadership.reader());
-        for edge in unconfirmed.union(&self.unheard) {
-            tokio::spawn(prompt_confirmation(self.leadership.clone(), *edge));
-        }
-        self.passivate(now);
     }
 
     /// Stops idle device actors. Only this actor gives them new work, so none can be on its way to

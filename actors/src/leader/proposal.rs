@@ -1,15 +1,15 @@
 //! Typed proposals: a command names its outcome. Every proposal is fenced by the leader's term.
 
 use roost_model::queue::Fate;
-use roost_model::{FeedbackBatch, IdentityRecord, LockToken};
+use roost_model::{ETag, FeedbackBatch, Generation, IdentityRecord, LockToken};
 use roost_partition::{
-    AnnounceStream, Attach, BuildIndex, Command, CreateIdentity, DeleteCheckpoint,
+    AnnounceStream, Attach, BuildIndex, Command, Connect, CreateIdentity, DeleteCheckpoint,
     DeleteDeadLetters, DeleteIdentity, DeleteLane, Deleted, Detach, Detached, EnqueueMessage,
-    Enqueued, FileCommand, FileOutcome, IndexStep, JobCommand, JobOutcome, LockFeedback,
-    LockMessages, Locked, Outcome, PurgeQueue, Purged, QueueOutcome, RegenerateKeys, Rejection,
-    Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint,
-    SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues, Swept, TrimEvents, Trimmed,
-    TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
+    Enqueued, EntryCommand, FileCommand, FileOutcome, IndexStep, JobCommand, JobOutcome,
+    LockFeedback, LockMessages, Locked, Outcome, PurgeQueue, Purged, QueueOutcome, RegenerateKeys,
+    Rejection, Renew, Renewed, ReportTwin, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters,
+    SetCheckpoint, SetLogin, SettleFeedback, SettleMessage, Subscribe, Subscribed, SweepQueues,
+    Swept, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated,
 };
 
 use super::Leadership;
@@ -44,6 +44,9 @@ proposals! {
     RegenerateKeys -> Box<Updated>, Outcome::Updated(it) => it;
     DeleteIdentity -> Box<Deleted>, Outcome::Deleted(it) => it;
     Attach -> roost_partition::Attached, Outcome::Attached(it) => it;
+    Connect -> (roost_partition::Attached, Generation), Outcome::Connected(it, generation) => (it, generation);
+    SetLogin -> Box<Updated>, Outcome::Updated(it) => it;
+    EntryCommand -> ETag, Outcome::EntriesWritten(it) => it;
     Detach -> Detached, Outcome::Detached(it) => it;
     Subscribe -> Subscribed, Outcome::Subscribed(it) => it;
     Renew -> Renewed, Outcome::Renewed(it) => it;

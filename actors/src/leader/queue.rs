@@ -16,6 +16,7 @@ use super::Leadership;
 use super::activity::ActivityGuard;
 use super::admission::admit;
 use super::device::{Device, ServeAtDevice};
+use super::login::check_has_topic;
 use super::pump::EnqueueRequest;
 use super::pump::protocol::PumpCommand;
 use crate::node::random;
@@ -33,6 +34,11 @@ impl ServeAtDevice for SendMessage {
     }
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
+        if let Err(refused) =
+            check_has_topic(&device.leadership, &self.identity, &self.draft.content)
+        {
+            return reply.refuse(refused);
+        }
         let (draft, work) = (self.draft, ActivityGuard::begin(&device.myself.activity));
         let command = PumpCommand::Enqueue(EnqueueRequest { draft, reply, work });
         let command = match &device.pump {

@@ -96,7 +96,10 @@ impl ServeAtLeader for ReadConnection {
     }
 }
 
-fn identity_view(reader: &Reader, record: IdentityRecord) -> Result<IdentityView, Refused> {
+pub(super) fn identity_view(
+    reader: &Reader,
+    record: IdentityRecord,
+) -> Result<IdentityView, Refused> {
     let connected = reader.session(&record.identity).is_some();
     let waiting = reader.queue_depth(&record.identity).map_err(damaged)?;
     Ok(IdentityView::new(record, connected, waiting))
@@ -107,7 +110,7 @@ fn identity_view(reader: &Reader, record: IdentityRecord) -> Result<IdentityView
 async fn close_revoked(leadership: &Leadership, ended: Vec<(EndedSession, ErrorCode)>) {
     let closing = ended.into_iter().map(|(session, code)| {
         let reason = CloseReason::Revoked(code);
-        leadership.close_session(session.node, session.identity, session.epoch, reason)
+        leadership.close_session(session, reason)
     });
     join_all(closing).await;
 }

@@ -13,13 +13,12 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
 use roost_cluster::MetaState;
-use roost_model::{
-    AuthScope, Authentication, ConnectionEpoch, ErrorCode, Grant, Identity, IdentityRecord, NodeId,
-};
-use roost_partition::{Detach, DetachReason, Detached, SessionState};
+use roost_model::{AuthScope, Authentication, ErrorCode, Grant, IdentityRecord};
+use roost_partition::{DetachReason, EndedSession, SessionState};
 
+use super::ending::BATCH;
+use super::login::store_retained_limits;
 use super::{Leadership, ServeAtLeader};
 use crate::node::metrics;
 use crate::node::revocation::await_revision;
@@ -28,8 +27,6 @@ use crate::wire::request::Answer;
 use crate::wire::revocation::RevalidateSessions;
 use crate::wire::session::CloseReason;
 
-/// Sessions that one leader ends at the same time.
-const AT_ONCE: usize = 64;
 /// The pause after a failed revalidation.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -70,31 +67,26 @@ pub(super) async fn revalidate_on_change(leadership: Leadership) {
 /// Ends the sessions that this node's current settings do not grant. Returns when their edges have
 /// closed them or are unreachable.
 async fn revalidate_sessions(leadership: &Leadership) -> Result<(), Refused> {
-    let revoked_sessions = revoked_sessions(leadership)?;
-    let endings = revoked_sessions
-        .into_iter()
-        .map(|(identity, epoch, edge)| revoke_session(leadership, identity, epoch, edge));
-    let mut endings = stream::iter(endings).buffer_unordered(AT_ONCE);
-    while let Some(ended) = endings.next().await {
-        ended?;
-    }
-    Ok(())
-}
-
-fn revoked_sessions(
-    leadership: &Leadership,
-) -> Result<Vec<(Identity, ConnectionEpoch, NodeId)>, Refused> {
+    // One pass at a time: a second one finds little left to do.
+    let _turn = leadership.state.revalidation.lock().await;
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
-    let resting = leadership
-        .reader()
-        .sessions_where(|session| session.grant != Grant::Own)
-        .map_err(|_| Refused::Unknown)?;
-    Ok(resting
-        .into_iter()
-        .filter(|(_, session)| !settings.grants(&session.grant, &trust))
-        .map(|(identity, session)| (identity, session.epoch, session.node))
-        .collect())
+    let revoked = leadership.read(move |reader| {
+        // A fleet shares a few policies' keys, and checking one takes two hashes.
+        let mut policies: Vec<(Grant, bool)> = Vec::new();
+        reader.session_names_where(|SessionState { grant, .. }| {
+            if let Some((_, holds)) = policies.iter().find(|(known, _)| known == grant) {
+                return !holds;
+            }
+            let holds = settings.grants(grant, &trust);
+            if matches!(grant, Grant::Policy { .. }) {
+                policies.push((grant.clone(), holds));
+            }
+            !holds
+        })
+    });
+    revoke_sessions(leadership, &revoked.await?).await?;
+    store_retained_limits(leadership).await
 }
 
 /// Ends the sessions of modules that rely on a credential which their device no longer has. Await it
@@ -111,10 +103,27 @@ pub(crate) async fn end_modules_without_key(
             let Some(session) = reader.session(&identity) else {
                 continue;
             };
-            if session.auth.scope == AuthScope::Device && !has_credential(device, &session) {
+            let is_own = !matches!(session.grant, Grant::Password | Grant::Gateway(_));
+            if is_own
+                && session.auth.scope == AuthScope::Device
+                && !has_credential(device, &session)
+            {
+                let SessionState {
+                    epoch,
+                    node,
+                    incarnation,
+                    ..
+                } = session;
+                let ended = [EndedSession {
+                    identity,
+                    epoch,
+                    node,
+                    incarnation,
+                }];
                 // The change itself is in the log: to do it again would not be the same.
-                let ended = revoke_session(leadership, identity, session.epoch, session.node).await;
-                ended.map_err(|_| Refused::Unknown)?;
+                revoke_sessions(leadership, &ended)
+                    .await
+                    .map_err(|_| Refused::Unknown)?;
             }
         }
     }
@@ -130,25 +139,18 @@ fn has_credential(device: &IdentityRecord, session: &SessionState) -> bool {
     }
 }
 
-async fn revoke_session(
+/// Ends sessions in few entries. Returns when their edges have closed them or are unreachable.
+pub(super) async fn revoke_sessions(
     leadership: &Leadership,
-    identity: Identity,
-    epoch: ConnectionEpoch,
-    edge: NodeId,
+    sessions: &[EndedSession],
 ) -> Result<(), Refused> {
-    let detach = Detach {
-        identity: identity.clone(),
-        epoch,
-        why: DetachReason::Revoked,
-    };
-    let outcome = leadership.propose(detach).await?;
-    if matches!(outcome, Detached::Ended { .. }) {
-        metrics::session_revoked(&leadership.context.hub);
-        tracing::info!(%identity, "a session is ended: its credential was revoked");
+    for batch in sessions.chunks(BATCH) {
+        let count = leadership.detach_all(batch, DetachReason::Revoked).await?;
+        metrics::sessions_revoked(&leadership.context.hub, count);
+        let identity = &batch[0].identity;
+        tracing::info!(%identity, count, "a session is ended: its credential was revoked");
+        let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
+        leadership.close_sessions(batch.to_vec(), reason).await;
     }
-    let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
-    leadership
-        .close_session(edge, identity, epoch, reason)
-        .await;
     Ok(())
 }

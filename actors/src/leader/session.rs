@@ -1,182 +1,253 @@
 //! Sessions at their leader: attaching, subscribing, renewing the credential and detaching.
+//!
+//! The log orders these, so they start no device actor: a fleet that reconnects would start one for each device.
 
-use std::sync::Arc;
+use roost_model::{Channels, ErrorCode, Generation, Grant, Identity, IdentityRecord};
+use roost_partition::{
+    Attach, Connect, Detach, EndedSession, Rejection, Renew, Renewed, Subscribe, Subscribed,
+};
 
-use futures::FutureExt as _;
-use roost_model::{ErrorCode, Identity, IdentityRecord};
-use roost_partition::{Attach, Detach, Rejection, Renew, Renewed, Subscribe, Subscribed};
-
-use super::Leadership;
-use super::admission::{admit, recheck_grant};
+use super::admission::{admit, enabled_record, recheck_grant};
 use super::agent::register_agent;
-use super::device::{Device, ServeAtDevice};
+use super::gateway::verify_child;
+use super::identity_quota::remaining_quota;
+use super::login::admit_login;
 use super::partition::PartitionMessage;
 use super::twin::subscribed_desired_version;
+use super::{Leadership, ServeAtLeader};
+use crate::ask::gateway::check_chain;
 use crate::node::auth::Proof;
-use crate::wire::error::Refused;
-use crate::wire::reply::ReplyPort;
+use crate::wire::error::{Refused, damaged};
 use crate::wire::request::Answer;
 use crate::wire::session::{
-    AttachSession, Attached, CloseReason, DetachSession, ProveCredential, Proved, SetSubscriptions,
+    AttachSession, Attached, Claim, CloseReason, ConnectSession, DetachSession, ProveCredential,
+    Proved, SetSubscriptions,
 };
 
 /// An identity may be edited between the check and the commit; then the check is repeated.
 const TRIES: usize = 3;
 
-impl ServeAtDevice for AttachSession {
-    fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        let task = attach_session(device.leadership.clone(), self);
-        device.answer_with(reply, then_wake(device, task));
-    }
-}
-
-impl ServeAtDevice for SetSubscriptions {
-    fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        let task = set_subscriptions(device.leadership.clone(), self);
-        device.answer_with(reply, then_wake(device, task));
+impl ServeAtLeader for AttachSession {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let (peer, claim) = (String::new(), Claim::Credential { auth_chain: None });
+        ConnectSession {
+            attach: self,
+            peer,
+            claim,
+        }
+        .serve(leadership)
+        .await
     }
 }
 
-impl ServeAtDevice for ProveCredential {
-    fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        device.answer_with(reply, prove_credential(device.leadership.clone(), self));
+/// Checks the claim, makes the connection the identity's session, and ends the one before.
+impl ServeAtLeader for ConnectSession {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        check_leading(leadership)?;
+        let AttachSession {
+            identity,
+            credential,
+            ..
+        } = &self.attach;
+        register_agent(leadership, identity, credential).await?;
+        for _ in 0..TRIES {
+            let (record, proof) = self.check_claim(leadership).await?;
+            let (granted, generation) = match self.propose(leadership, &record, &proof).await? {
+                Ok(granted) => granted,
+                Err(Rejection::IdentityChanged) => continue,
+                Err(rejection) => return Err(rejection.into()),
+            };
+            leadership.cast(PartitionMessage::Granted(EndedSession {
+                identity: identity.clone(),
+                epoch: granted.epoch,
+                node: self.attach.node,
+                incarnation: self.attach.incarnation,
+            }));
+            let resumed = granted.resumed.unwrap_or_default();
+            note_subscriptions(leadership, identity, resumed)?;
+            if let Some(replaced) = granted.replaced {
+                close_replaced(leadership, replaced);
+            }
+            let credential = matches!(self.claim, Claim::Credential { .. }).then_some(credential);
+            recheck_grant(leadership, identity, granted.epoch, credential, &proof).await?;
+            return Ok(Attached {
+                epoch: granted.epoch,
+                generation,
+                auth: proof.method,
+                expires_at: proof.expiry(),
+                resumed: granted.resumed,
+                desired_version: subscribed_desired_version(leadership, identity, resumed)?,
+            });
+        }
+        Err(keeps_changing())
     }
 }
 
-impl ServeAtDevice for DetachSession {
-    fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        let leadership = device.leadership.clone();
-        let command = Detach {
-            identity: self.identity,
-            epoch: self.epoch,
-            why: self.why,
-        };
-        device.answer_with(
-            reply,
-            async move { leadership.propose(command).await.map(drop) },
-        );
-    }
-}
-
-/// After the task, wakes everything that waits for the device to subscribe.
-fn then_wake<T: Future>(device: &Device, task: T) -> impl Future<Output = T::Output> + use<T> {
-    let (subscribed, myself) = (Arc::clone(&device.subscribed), device.myself.clone());
-    task.inspect(move |_| {
-        subscribed.notify_waiters();
-        myself.wake();
-    })
-}
-
-/// Checks the credential, makes the connection the identity's session, and ends the one before.
-async fn attach_session(leadership: Leadership, request: AttachSession) -> Answer<AttachSession> {
-    register_agent(&leadership, &request.identity, &request.credential).await?;
-    for _ in 0..TRIES {
-        let (record, proof) = admit(&leadership, &request.identity, &request.credential).await?;
-        let command = attach_command(&request, &record, &proof);
-        match leadership.try_propose(command).await? {
-            Ok(granted) => {
-                let identity = request.identity.clone();
-                leadership.cast(PartitionMessage::Granted(identity, granted.epoch));
-                if let Some(ended) = granted.replaced {
-                    let leadership = leadership.clone();
-                    leadership
-                        .context
-                        .troubles
-                        .taken_over(&request.identity, leadership.now());
-                    tokio::spawn(async move {
-                        let reason = CloseReason::Superseded;
-                        leadership
-                            .close_session(ended.node, ended.identity, ended.epoch, reason)
-                            .await;
-                    });
+impl ConnectSession {
+    async fn check_claim(
+        &self,
+        leadership: &Leadership,
+    ) -> Result<(IdentityRecord, Proof), Refused> {
+        let AttachSession {
+            identity,
+            credential,
+            ..
+        } = &self.attach;
+        match &self.claim {
+            Claim::Credential { auth_chain } => {
+                let (record, proof) = admit(leadership, identity, credential).await?;
+                if let Grant::Gateway(grant) = &proof.grant {
+                    check_chain(auth_chain.as_deref(), identity, &grant.scopes)?;
                 }
-                recheck_grant(
-                    &leadership,
-                    &request.identity,
-                    granted.epoch,
-                    &request.credential,
-                    &proof,
-                )
-                .await?;
-                let resumed = granted.resumed.unwrap_or_default();
-                let desired_version =
-                    subscribed_desired_version(&leadership, &request.identity, resumed)?;
-                return Ok(Attached {
-                    epoch: granted.epoch,
-                    generation: record.generation,
-                    auth: proof.method,
-                    expires_at: Some(proof.expires_at),
-                    resumed: granted.resumed,
-                    desired_version,
-                });
+                Ok((record, proof))
             }
-            Err(Rejection::IdentityChanged) => {}
-            Err(rejection) => {
-                return Err(rejection.into());
+            Claim::Login { profile, password } => {
+                admit_login(leadership, identity, (profile, *password), credential).await
+            }
+            Claim::Child { gateway, session } => {
+                leadership.barrier().await?;
+                let record = leadership.registered(identity)?;
+                let proof = verify_child(leadership, &record, gateway, *session).await?;
+                enabled_record(leadership, identity)?;
+                Ok((record, proof))
             }
         }
     }
-    Err(keeps_changing())
-}
 
-fn attach_command(request: &AttachSession, record: &IdentityRecord, proof: &Proof) -> Attach {
-    Attach {
-        identity: request.identity.clone(),
-        generation: record.generation,
-        identity_etag: record.etag,
-        node: request.node,
-        incarnation: request.incarnation,
-        auth: proof.method,
-        grant: proof.grant.clone(),
-        clean: request.clean,
-        protocol: request.protocol,
-        model_id: request.model_id.clone(),
-        key: proof.key,
-        expires_at: Some(proof.expires_at),
-        will: request.will.clone(),
+    async fn propose(
+        &self,
+        leadership: &Leadership,
+        record: &IdentityRecord,
+        proof: &Proof,
+    ) -> Result<Result<(roost_partition::Attached, Generation), Rejection>, Refused> {
+        let request = &self.attach;
+        let attach = Attach {
+            identity: request.identity.clone(),
+            generation: record.generation,
+            identity_etag: record.etag,
+            node: request.node,
+            incarnation: request.incarnation,
+            auth: proof.method,
+            grant: proof.grant.clone(),
+            clean: request.clean,
+            protocol: request.protocol,
+            model_id: request.model_id.clone(),
+            key: proof.key,
+            expires_at: proof.expiry(),
+            will: request.will.clone(),
+        };
+        if matches!(self.claim, Claim::Credential { .. }) && !leadership.context.has_documents() {
+            let attached = leadership.try_propose(attach).await?;
+            return Ok(attached.map(|attached| (attached, record.generation)));
+        }
+        let limits = match record.identity == request.identity {
+            true => Default::default(),
+            false => remaining_quota(leadership).await,
+        };
+        leadership
+            .try_propose(Connect {
+                attach,
+                peer: self.peer.clone(),
+                limits,
+            })
+            .await
     }
 }
 
-async fn set_subscriptions(
-    leadership: Leadership,
-    request: SetSubscriptions,
-) -> Answer<SetSubscriptions> {
-    let command = Subscribe {
-        identity: request.identity.clone(),
-        epoch: request.epoch,
-        channels: request.channels,
-    };
-    match leadership.propose(command).await? {
-        Subscribed::Noted => {
-            subscribed_desired_version(&leadership, &request.identity, request.channels)
+/// Sessions must be confirmed to the next leader, and their requests end in a write.
+fn check_leading(leadership: &Leadership) -> Result<(), Refused> {
+    match leadership.is_handed_over() {
+        true => Err(Refused::NotLeader(None)),
+        false => Ok(()),
+    }
+}
+
+/// Closes a session that another has replaced. One at a lost node was not taken over: its device has moved.
+fn close_replaced(leadership: &Leadership, replaced: EndedSession) {
+    if leadership.context.reaches(replaced.node) {
+        leadership
+            .context
+            .troubles
+            .taken_over(&replaced.identity, leadership.now());
+        let leadership = leadership.clone();
+        tokio::spawn(async move {
+            leadership
+                .close_session(replaced, CloseReason::Superseded)
+                .await
+        });
+    }
+}
+
+/// Wakes everything that waits for the device to subscribe.
+fn note_subscriptions(
+    leadership: &Leadership,
+    identity: &Identity,
+    channels: Channels,
+) -> Result<(), Refused> {
+    let has_messages = channels.wants_messages()
+        && leadership.reader().queue_depth(identity).map_err(damaged)? > 0;
+    leadership.cast(PartitionMessage::Subscribed {
+        identity: identity.clone(),
+        has_messages,
+    });
+    Ok(())
+}
+
+impl ServeAtLeader for SetSubscriptions {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        check_leading(leadership)?;
+        let Self {
+            identity,
+            epoch,
+            channels,
+        } = self;
+        let command = Subscribe {
+            identity: identity.clone(),
+            epoch,
+            channels,
+        };
+        let outcome = leadership.propose(command).await;
+        note_subscriptions(leadership, &identity, channels)?;
+        match outcome? {
+            Subscribed::Noted => subscribed_desired_version(leadership, &identity, channels),
+            Subscribed::NotCurrent => Err(session_over()),
         }
-        Subscribed::NotCurrent => Err(session_over()),
+    }
+}
+
+impl ServeAtLeader for DetachSession {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        check_leading(leadership)?;
+        let Self {
+            identity,
+            epoch,
+            why,
+        } = self;
+        leadership
+            .propose(Detach {
+                identity,
+                epoch,
+                why,
+            })
+            .await
+            .map(drop)
+    }
+}
+
+impl ServeAtLeader for ProveCredential {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        check_leading(leadership)?;
+        prove_credential(leadership, self).await
     }
 }
 
 async fn prove_credential(
-    leadership: Leadership,
+    leadership: &Leadership,
     request: ProveCredential,
 ) -> Answer<ProveCredential> {
     let identity = request.identity;
     for _ in 0..TRIES {
-        let (record, proof) = admit(&leadership, &identity, &request.credential).await?;
+        let (record, proof) = admit(leadership, &identity, &request.credential).await?;
         let proved = Proved {
             auth: proof.method,
             expires_at: proof.expires_at,
@@ -196,7 +267,14 @@ async fn prove_credential(
         };
         match leadership.try_propose(renew).await? {
             Ok(Renewed::Noted) => {
-                recheck_grant(&leadership, &identity, epoch, &request.credential, &proof).await?;
+                recheck_grant(
+                    leadership,
+                    &identity,
+                    epoch,
+                    Some(&request.credential),
+                    &proof,
+                )
+                .await?;
                 return Ok(proved);
             }
             Ok(Renewed::NotCurrent) => return Err(session_over()),

@@ -3,9 +3,12 @@
 //! Frames go straight to the partition's proposer, in their order and without passing through an
 //! actor: the device actor granted the session, and the log checks every record against it.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use roost_cluster::rpc::{Stream, StreamReceiver, StreamSender};
 use roost_cluster::{Exceptions, ProposeError, Role};
+use roost_model::throttle::OperationClass;
 use roost_model::{ConnectionEpoch, ErrorCode, Identity, MessageSource, Origin, encode_record};
 use roost_partition::{AppendEvents, AppendRejection};
 use tokio::sync::{mpsc, oneshot};
@@ -13,7 +16,9 @@ use tokio::sync::{mpsc, oneshot};
 use super::Leadership;
 use super::admission::admit;
 use super::device::{Device, ServeAtDevice};
-use crate::wire::error::Refused;
+use crate::node::throttle::Demand;
+use crate::node::throttle::bucket::DeviceRate;
+use crate::wire::error::{HubError, Refused};
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
 use crate::wire::telemetry::{AppendAnswer, SendEvents, append_frame_from};
@@ -89,11 +94,16 @@ impl ServeAtDevice for SendEvents {
     }
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        device.answer_with(reply, store_events(device.leadership.clone(), self));
+        let rate = Arc::clone(&device.telemetry_rate);
+        device.answer_with(reply, store_events(device.leadership.clone(), self, rate));
     }
 }
 
-async fn store_events(leadership: Leadership, request: SendEvents) -> Answer<SendEvents> {
+async fn store_events(
+    leadership: Leadership,
+    request: SendEvents,
+    rate: Arc<DeviceRate>,
+) -> Answer<SendEvents> {
     let SendEvents {
         identity,
         credential,
@@ -109,6 +119,16 @@ async fn store_events(leadership: Leadership, request: SendEvents) -> Answer<Sen
         sequence: 0,
     };
     let count = events.len() as u32;
+    let demand = Demand {
+        class: OperationClass::Telemetry,
+        count,
+        identity: Some(&identity),
+        device: Some(&rate),
+    };
+    leadership
+        .context
+        .try_throttle(demand)
+        .map_err(HubError::from)?;
     let mut records = BytesMut::new();
     for event in events {
         encode_record(&mut records, &origin, &event);

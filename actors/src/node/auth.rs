@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubSettings;
+use roost_model::identity::EDGE_HUB;
 use roost_model::{
-    AuthKind, AuthMethod, AuthScope, Authentication, CertificateChain, CertificateError, Grant,
-    Identity, IdentityRecord, KeyFingerprint, Permissions, SasError, SasToken, SharedAccessPolicy,
-    SymmetricKey, SymmetricKeys, Timestamp, TrustStore,
+    AuthKind, AuthMethod, AuthScope, Authentication, CertificateChain, CertificateError, DeviceId,
+    Grant, Identity, IdentityRecord, KeyFingerprint, Permissions, SasError, SasToken,
+    SharedAccessPolicy, SymmetricKey, SymmetricKeys, Timestamp, TrustStore,
 };
 
 use crate::wire::credential::Credential;
@@ -82,6 +83,33 @@ pub(crate) struct Proof {
     pub(crate) key: Option<KeyFingerprint>,
     /// When the token or a certificate of its path runs out.
     pub(crate) expires_at: Timestamp,
+}
+
+impl Proof {
+    /// `expires_at` of a password, or of a gateway's session.
+    pub(crate) const NO_EXPIRY: Timestamp = Timestamp(u64::MAX);
+
+    pub(crate) fn expiry(&self) -> Option<Timestamp> {
+        (self.expires_at != Self::NO_EXPIRY).then_some(self.expires_at)
+    }
+}
+
+/// The Edge device whose `$edgeHub` a token claims to be of, if it is shown for another identity. Nothing is verified.
+pub(crate) fn gateway_of(credential: &Credential, identity: &Identity) -> Option<DeviceId> {
+    let token = match credential {
+        Credential::Sas(token) if token.contains(&EDGE_HUB[1..]) => SasToken::parse(token).ok()?,
+        _ => return None,
+    };
+    let is_of_hub =
+        token.policy().is_none() && token.path().len() == 4 && token.id_at(3) == EDGE_HUB;
+    let gateway = DeviceId::parse(&token.id_at(1))
+        .ok()
+        .filter(|_| is_of_hub)?;
+    let is_hub = identity
+        .module
+        .as_ref()
+        .is_some_and(|module| module.as_str() == EDGE_HUB);
+    (!is_hub || identity.device != gateway).then_some(gateway)
 }
 
 /// Checks a service-side token: a policy's, for `resource`, with `needed` among its permissions. Gives the
@@ -191,7 +219,7 @@ fn verify_certificate(
     })
 }
 
-fn own_scope(identity: &Identity) -> AuthScope {
+pub(crate) fn own_scope(identity: &Identity) -> AuthScope {
     if identity.is_module() {
         AuthScope::Module
     } else {

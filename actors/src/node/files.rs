@@ -116,19 +116,6 @@ impl Files {
 }
 
 impl Context {
-    /// Whether all nodes know files. Before that a hub has none.
-    pub(crate) fn has_file_level(&self) -> bool {
-        self.meta.borrow().level >= Level::DOCUMENTS
-    }
-
-    pub(crate) fn file_settings(&self) -> FileStoreSettings {
-        let meta = self.meta.borrow();
-        let stored = meta.document(self.hub.id(), &DocumentKey::of::<FileStoreSettings>(""));
-        stored
-            .and_then(|stored| stored.read().ok())
-            .unwrap_or_default()
-    }
-
     /// Opens the object store of one of the hub's endpoints.
     pub(crate) async fn object_store(&self, name: &str) -> Result<Arc<dyn ObjectStore>, Failure> {
         let absent = |reason: String| Failure::new(FailureKind::NotFound, reason);

@@ -114,16 +114,6 @@ pub(crate) fn retried(spec: &JobSpec) -> Option<&JobId> {
     }
 }
 
-impl Context {
-    pub(crate) fn job_settings(&self) -> JobSettings {
-        let meta = self.meta.borrow();
-        let stored = meta.document(self.hub.id(), &DocumentKey::of::<JobSettings>(""));
-        stored
-            .and_then(|stored| stored.read().ok())
-            .unwrap_or_default()
-    }
-}
-
 /// The downloads by link of one hub at this node.
 #[derive(Debug, Default)]
 pub(crate) struct Downloads {

@@ -1,9 +1,12 @@
 //! The queue between a node's sessions and their link to a partition's leader.
 
 use bytes::Bytes;
+use roost_partition::AppendRejection;
 use tokio::sync::{mpsc, oneshot};
 
+use super::metrics::Population;
 use super::session::OpenRecord;
+use super::throttle::Throttled;
 use crate::wire::session::CloseReason;
 
 /// Why a record was not stored.
@@ -11,6 +14,10 @@ use crate::wire::session::CloseReason;
 pub enum SendFailure {
     /// The session is over, for this reason.
     Closed(CloseReason),
+    /// The device may retain no more messages. The session goes on.
+    RetainedLimit,
+    /// The device or its hub is above a limit. The session goes on.
+    Throttled(Throttled),
 }
 
 /// A record, its session, and the sender of its receipt.
@@ -36,13 +43,17 @@ pub(crate) enum LinkMessage<R = Submission> {
 #[derive(Debug, Clone)]
 pub(crate) struct LinkHandle {
     pub(crate) queue: mpsc::Sender<LinkMessage>,
+    /// The passes over its sessions that are under way.
+    pub(crate) confirming: Population,
 }
 
 impl LinkHandle {
-    /// Makes the link reattach its sessions.
+    /// Makes the link reattach its sessions, unless it is doing so.
     pub(crate) async fn confirm(&self) {
-        // The queue is closed only when the node stops.
-        let _ = self.queue.send(LinkMessage::Confirm).await;
+        if self.confirming.count() == 0 {
+            // The queue is closed only when the node stops.
+            let _ = self.queue.send(LinkMessage::Confirm).await;
+        }
     }
 
     /// Waits for room in the queue, first come, first served.
@@ -52,14 +63,17 @@ impl LinkHandle {
 }
 
 impl Submission {
-    /// Resolves the receipt. A rejected record ends its session.
-    pub(crate) fn complete(self, is_stored: bool) {
-        if is_stored {
-            let _ = self.done.send(Ok(()));
-        } else {
-            self.session.close(CloseReason::Superseded);
-            self.fail(CloseReason::Superseded);
-        }
+    /// Resolves the receipt. A record that is not of the current session ends it.
+    pub(crate) fn complete(self, rejection: Option<AppendRejection>) {
+        let outcome = match rejection {
+            None => Ok(()),
+            Some(AppendRejection::RetainedLimit) => Err(SendFailure::RetainedLimit),
+            Some(_) => {
+                self.session.close(CloseReason::Superseded);
+                Err(SendFailure::Closed(CloseReason::Superseded))
+            }
+        };
+        let _ = self.done.send(outcome);
     }
 
     pub(crate) fn fail(self, reason: CloseReason) {

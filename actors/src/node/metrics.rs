@@ -67,6 +67,21 @@ pub(super) fn describe_metrics() {
         Unit::Count,
         "devices to whose sessions this node brings messages at the moment"
     );
+    describe_gauge!(
+        "roost_admission_waiting",
+        Unit::Count,
+        "newcomers that wait at this node for their turn at a leader"
+    );
+    describe_counter!(
+        "roost_admission_refused_total",
+        Unit::Count,
+        "newcomers that were told to come back later because the leaders were busy"
+    );
+    describe_counter!(
+        "roost_sessions_lost_total",
+        Unit::Count,
+        "sessions ended by this node as leader because no edge holds them any more"
+    );
     describe_requests();
 }
 
@@ -177,15 +192,25 @@ pub(crate) fn index_built(hub: &Hub) {
     counter!("roost_query_indexes_built_total", "hub" => hub.label()).increment(1);
 }
 
-/// A session was ended because the policy or authority that it rested on is gone.
-pub(crate) fn session_revoked(hub: &Hub) {
-    counter!("roost_sessions_revoked_total", "hub" => hub.label()).increment(1);
+/// Sessions were ended because the policy, authority or gateway that they rested on is gone.
+pub(crate) fn sessions_revoked(hub: &Hub, count: usize) {
+    counter!("roost_sessions_revoked_total", "hub" => hub.label()).increment(count as u64);
 }
 
-pub(crate) fn link_connected(hub: &Hub, sessions: usize) {
+pub(crate) fn sessions_lost(hub: &Hub, count: usize) {
+    counter!("roost_sessions_lost_total", "hub" => hub.label()).increment(count as u64);
+}
+
+pub(crate) fn newcomer_refused(hub: &Hub) {
+    counter!("roost_admission_refused_total", "hub" => hub.label()).increment(1);
+}
+
+pub(crate) fn link_connected(hub: &Hub) {
     counter!("roost_link_connects_total", "hub" => hub.label()).increment(1);
-    counter!("roost_link_sessions_confirmed_total", "hub" => hub.label())
-        .increment(sessions as u64);
+}
+
+pub(crate) fn sessions_confirmed(hub: &Hub, count: usize) {
+    counter!("roost_link_sessions_confirmed_total", "hub" => hub.label()).increment(count as u64);
 }
 
 pub(crate) fn link_retried(hub: &Hub) {
@@ -197,7 +222,7 @@ pub(crate) fn link_recovered(hub: &Hub, took: Duration) {
 }
 
 /// Counts the live instances of something, for a gauge.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Population(Arc<AtomicUsize>);
 
 /// One instance of a [`Population`]; counts until dropped.
@@ -229,6 +254,7 @@ pub(crate) struct Gauges {
     pub(crate) readers: usize,
     pub(crate) device_actors: usize,
     pub(crate) pumps: usize,
+    pub(crate) newcomers: usize,
     /// One entry for each partition that this node leads.
     pub(crate) queues: Vec<QueueStatistics>,
 }
@@ -240,6 +266,7 @@ impl Gauges {
         gauge!("roost_sessions", &labels).set(self.sessions as f64);
         gauge!("roost_event_readers", &labels).set(self.readers as f64);
         gauge!("roost_device_actors", &labels).set(self.device_actors as f64);
+        gauge!("roost_admission_waiting", &labels).set(self.newcomers as f64);
         gauge!("roost_couriers", &labels).set(self.pumps as f64);
         gauge!("roost_messages_waiting", &labels).set(sum(|part| part.queued));
         gauge!("roost_dead_letters", &labels).set(sum(|part| part.dead_letters));

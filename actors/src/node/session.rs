@@ -13,6 +13,7 @@ use roost_model::{
 use tokio::sync::{Mutex, Notify, watch};
 
 use super::Delivery;
+use super::throttle::bucket::DeviceRate;
 use super::twin::Reports;
 use super::twin::desired::DesiredFeed;
 use crate::wire::session::{Attached, CloseReason};
@@ -42,6 +43,8 @@ pub struct EdgeSession {
     pub(crate) inbox: Inbox,
     pub(crate) desired: parking_lot::Mutex<DesiredFeed>,
 
+    pub(crate) telemetry_rate: DeviceRate,
+    pub(crate) twin_rate: DeviceRate,
     /// Records that the partition has not answered for.
     open_records: AtomicU32,
     records_answered: Notify,
@@ -85,6 +88,8 @@ impl EdgeSession {
             inbox: Inbox::default(),
             desired: parking_lot::Mutex::new(DesiredFeed::new(attached.desired_version)),
 
+            telemetry_rate: DeviceRate::default(),
+            twin_rate: DeviceRate::default(),
             open_records: AtomicU32::new(0),
             records_answered: Notify::new(),
             closed: watch::channel(None).0,

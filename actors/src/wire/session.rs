@@ -7,8 +7,8 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use roost_model::{
-    AuthMethod, Channels, ConnectionEpoch, ErrorCode, Generation, Identity, Incarnation, NodeId,
-    PartitionId, Timestamp,
+    AuthMethod, Channels, ConnectionEpoch, DeviceId, ErrorCode, Generation, Identity, Incarnation,
+    KeyFingerprint, NodeId, PartitionId, Timestamp,
 };
 use roost_partition::{DetachReason, Will};
 
@@ -30,6 +30,32 @@ pub(crate) struct AttachSession {
     pub(crate) will: Option<Will>,
 }
 
+/// As [`AttachSession`], with the client's address and what its right to the identity rests on.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ConnectSession {
+    pub(crate) attach: AttachSession,
+    pub(crate) peer: String,
+    pub(crate) claim: Claim,
+}
+
+/// What a connection's right to its identity rests on. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum Claim {
+    /// Its credential. A gateway may name the devices between the identity and itself.
+    Credential { auth_chain: Option<String> },
+    /// The login of its device: a password that the edge has verified, or else its credential.
+    Login {
+        profile: String,
+        password: Option<KeyFingerprint>,
+    },
+    /// The plain MQTT session of its parent.
+    Child {
+        gateway: DeviceId,
+        session: ConnectionEpoch,
+    },
+}
+
 /// Ends a session whose connection has ended.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct DetachSession {
@@ -38,7 +64,7 @@ pub(crate) struct DetachSession {
     pub(crate) why: DetachReason,
 }
 
-/// Lists the sessions that an edge still holds. The answer says for each why it is over, if it is.
+/// Lists sessions that an edge still holds. The answer says for each why it is over, if it is.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ConfirmSessions {
     pub(crate) node: NodeId,
@@ -68,6 +94,14 @@ pub(crate) struct ProveCredential {
 pub(crate) struct CloseSession {
     pub(crate) identity: Identity,
     pub(crate) epoch: ConnectionEpoch,
+    pub(crate) reason: CloseReason,
+}
+
+/// As [`CloseSession`] for many. The answer says of each whether the edge knew it.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CloseSessions {
+    pub(crate) partition: PartitionId,
+    pub(crate) sessions: Vec<(Identity, ConnectionEpoch)>,
     pub(crate) reason: CloseReason,
 }
 

@@ -63,6 +63,7 @@ impl AppendAnswer {
                         AppendRejection::OutOfOrder { expected } => (1, *expected),
                         AppendRejection::UnknownIdentity => (2, 0),
                         AppendRejection::Disabled => (3, 0),
+                        AppendRejection::RetainedLimit => (4, 0),
                     };
                     out.put_u8(tag);
                     out.put_u64_le(value);
@@ -86,6 +87,7 @@ impl AppendAnswer {
                 1 => AppendRejection::OutOfOrder { expected: value },
                 2 => AppendRejection::UnknownIdentity,
                 3 => AppendRejection::Disabled,
+                4 => AppendRejection::RetainedLimit,
                 _ => return None,
             };
             exceptions.push((at, rejection));

@@ -19,6 +19,7 @@ mod options;
 mod records;
 mod seeded;
 mod state;
+mod sync_times;
 mod table;
 #[cfg(test)]
 mod testing;
@@ -31,4 +32,5 @@ pub use metrics::describe;
 pub use options::{LogOptions, StateOptions, max_open_files};
 pub use seeded::SeededBug;
 pub use state::{BulkWriter, Cursor, Row, Scan, StateStore, View};
+pub use sync_times::recent_sync_micros;
 pub use table::{Shard, TableId, TableSpec};

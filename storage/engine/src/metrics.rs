@@ -53,6 +53,7 @@ pub fn describe() {
 
 /// One synced write of the log.
 pub(crate) fn log_synced(took: Duration, operations: usize, entries: usize) {
+    crate::sync_times::record(took);
     counter!(LOG_SYNCS).increment(1);
     histogram!(LOG_SYNC_SECONDS).record(took.as_secs_f64());
     histogram!(LOG_SYNC_OPERATIONS).record(operations as f64);

@@ -23,7 +23,7 @@ impl HubClient {
         let nodes = context
             .nodes()
             .into_iter()
-            .filter(|_| context.has_file_level());
+            .filter(|_| context.has_documents());
         join_all(nodes.map(|node| ask::node(context, node, request.clone(), ask::NODE_DEADLINE)))
             .await;
     }

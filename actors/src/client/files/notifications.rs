@@ -25,7 +25,7 @@ impl HubClient {
     pub async fn receive_file_notification(
         &self,
     ) -> Result<Option<ReceivedFileNotification>, HubError> {
-        if !self.context.has_file_level() {
+        if !self.context.has_documents() {
             return Ok(None);
         }
         let (settings, seed) = (self.file_settings(), random::draw()?);
@@ -63,7 +63,7 @@ impl HubClient {
     ) -> Result<(), HubError> {
         let partition = PartitionId(lock.tag());
         let settle = FileCommand::SettleNotification(SettleFileNotification { token: lock, how });
-        let is_known = partition.get() < self.partition_count() && self.context.has_file_level();
+        let is_known = partition.get() < self.partition_count() && self.context.has_documents();
         if is_known && self.ask(partition, ChangeFiles(settle)).await? == FileOutcome::Done {
             return Ok(());
         }

@@ -49,7 +49,7 @@ impl HubClient {
     /// 503001 when a partition has no leader.
     pub async fn file_status(&self) -> Result<FileStatus, HubError> {
         let context = &self.context;
-        if !context.has_file_level() {
+        if !context.has_documents() {
             return Ok(FileStatus::default());
         }
         let usage =
@@ -107,7 +107,7 @@ impl HubClient {
         let mut cache = self.context.files.usage.lock().await;
         let is_recent =
             |asked: Instant| asked > called || !is_fresh && called - asked < USAGE_LIFETIME;
-        if self.context.has_file_level()
+        if self.context.has_documents()
             && !cache.as_ref().is_some_and(|(asked, _)| is_recent(*asked))
         {
             let asked = Instant::now();

@@ -127,7 +127,7 @@ impl HubClient {
     /// The token is unknown or has expired, or its device is disabled or gone.
     pub async fn upload(&self, token: &UploadToken) -> Result<OpenUpload, FileError> {
         let partition = token.partition;
-        if partition.get() >= self.partition_count() || !self.context.has_file_level() {
+        if partition.get() >= self.partition_count() || !self.context.has_documents() {
             return Err(FileRefusal::UnknownUpload.into());
         }
         let found = self.ask(partition, ReadUpload(token.upload)).await?;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use roost_model::ErrorCode;
+use roost_model::document::JobSettings;
 use roost_model::file::StoredFile;
 use tokio::time::Instant;
 
@@ -29,7 +30,7 @@ impl HubClient {
         file: &StoredFile,
         range: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, FileError> {
-        let settings = self.context.job_settings();
+        let settings = self.context.stored::<JobSettings>();
         let slot = Arc::new(Slot::take(&self.context, settings.max_downloads)?);
         let rate = settings.max_download_bytes_per_second;
         let paced = self.read_file(file, range).await?.then(move |piece| {

@@ -16,7 +16,7 @@ impl HubClient {
     /// A code with the status 403 for a link that is forged or expired, whose job is cancelled, or whose device is
     /// disabled. 404002 if the file was deleted or replaced after the job had ended.
     pub async fn open_link(&self, token: LinkToken) -> Result<StoredFile, HubError> {
-        if token.partition.get() >= self.partition_count() || !self.context.has_file_level() {
+        if token.partition.get() >= self.partition_count() || !self.context.has_documents() {
             let forbidden = ErrorCode::OperationNotAvailableInCurrentTier;
             return Err(HubError::new(forbidden, "the hub has issued no such link"));
         }
@@ -39,7 +39,8 @@ impl HubClient {
         identity: Identity,
         file: FileName,
     ) -> Result<FileLink, HubError> {
-        self.require_job_level()?;
+        self.context
+            .require_documents("has jobs and configurations")?;
         let (token, file) = self
             .ask(
                 self.home(&identity)?,

@@ -1,5 +1,6 @@
 //! The rows of import and export jobs. The layer that knows their file formats runs them, at the coordinator's node.
 
+use roost_model::document::JobSettings;
 use roost_model::job::{TransferJob, TransferSpec, TransferStatus};
 use roost_partition::CatalogCommand;
 
@@ -18,7 +19,8 @@ impl HubClient {
         id: String,
         spec: TransferSpec,
     ) -> Result<TransferJob, HubError> {
-        self.require_job_level()?;
+        self.context
+            .require_documents("has jobs and configurations")?;
         let job = TransferJob {
             id,
             revision: 0,
@@ -41,7 +43,10 @@ impl HubClient {
     /// 404002 for a job that is gone.
     pub async fn update_transfer(&self, mut job: TransferJob) -> Result<TransferJob, HubError> {
         job.revision += 1;
-        let (job, max_active) = (Box::new(job), self.context.job_settings().max_active_jobs);
+        let (job, max_active) = (
+            Box::new(job),
+            self.context.stored::<JobSettings>().max_active_jobs,
+        );
         match self
             .change_catalog(CatalogCommand::PutTransfer { job, max_active })
             .await?
@@ -56,7 +61,7 @@ impl HubClient {
     /// # Errors
     /// 503001 when partition 0 has no leader.
     pub async fn transfers(&self) -> Result<Vec<TransferJob>, HubError> {
-        if !self.context.has_file_level() {
+        if !self.context.has_documents() {
             return Ok(Vec::new());
         }
         let mut all = self.ask(CATALOG, ListTransfers).await?;

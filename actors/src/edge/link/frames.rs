@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
 
 use roost_cluster::Exceptions;
+use roost_partition::AppendRejection;
 
 /// A frame takes no further record once it has this many bytes.
 pub(super) const FRAME_BYTES: usize = 128 << 10;
@@ -87,13 +88,13 @@ impl<R: LinkRecord> Frames<R> {
 // === impl AnsweredFrame ===
 
 impl<R> AnsweredFrame<R> {
-    /// Each record in order, and whether it is stored.
-    pub(super) fn outcomes(self) -> impl Iterator<Item = (R, bool)> {
+    /// Each record in order, and why it was not stored.
+    pub(super) fn outcomes(self) -> impl Iterator<Item = (R, Option<AppendRejection>)> {
         let mut rejected = self.exceptions.into_iter().peekable();
         let records = self.records.into_iter().enumerate();
         records.map(move |(at, record)| {
             let rejection = rejected.next_if(|(index, _)| *index as usize == at);
-            (record, rejection.is_none())
+            (record, rejection.map(|(_, rejection)| rejection))
         })
     }
 }

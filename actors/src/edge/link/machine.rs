@@ -3,9 +3,9 @@
 //! Each event gives effects, which take no time, and one action, whose result is the next event:
 //!
 //! ```text
-//!  (Idle) ─► FindLeader ─► (Probe) ─► Reattach ─► OpenPipe ─► Exchange ─► Exchange …
-//!     ▲                                                          │
-//!     └────────────── Disconnect ◄──── a failure at any step ◄───┘
+//!  (Idle) ─► FindLeader ─► Reattach ─► OpenPipe ─► Exchange ─► Exchange …
+//!     ▲                                               │
+//!     └─── Disconnect ◄──── a failure at any step ◄───┘
 //! ```
 
 use std::collections::vec_deque::Iter;
@@ -22,9 +22,6 @@ use crate::node::link::LinkMessage;
 
 /// Frames sent and not answered; more would only make batches smaller.
 pub(super) const FRAMES_IN_FLIGHT: usize = 8;
-/// After a failed attempt, a link with more sessions than this probes the leader before it sends their list.
-/// Attempts follow each other quickly during an election.
-pub(super) const FEW_SESSIONS: usize = 64;
 /// The first timeout of `ConfirmSessions`. It doubles with each expiry: on a congested path an answer takes seconds.
 const FIRST_ATTACH_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_ATTACH_TIMEOUT: Duration = Duration::from_secs(16);
@@ -37,13 +34,9 @@ pub(super) enum LinkEvent<R> {
     },
     /// A message has reached the idle link.
     Woken(LinkMessage<R>),
-    /// The presumed leader, and the number of sessions to reattach.
-    LeaderFound {
-        leader: NodeId,
-        sessions: usize,
-    },
+    /// The presumed leader.
+    LeaderFound(NodeId),
     LeaderUnreachable,
-    Probed(NodeId),
     Reattached(NodeId),
     AttachFailed(AttachFailure),
     PipeOpened,
@@ -66,9 +59,7 @@ pub(super) enum LinkAction {
     Idle,
     /// Look up the route. Gives `LeaderFound` or `LeaderUnreachable`.
     FindLeader,
-    /// Send `ConfirmSessions` without sessions. Gives `Probed` or `AttachFailed`.
-    Probe { leader: NodeId, timeout: Duration },
-    /// Send `ConfirmSessions` with all sessions. Gives `Reattached` or `AttachFailed`.
+    /// Send `ConfirmSessions`. Gives `Reattached` or `AttachFailed`.
     Reattach { leader: NodeId, timeout: Duration },
     /// Gives `PipeOpened` or `LeaderUnreachable`.
     OpenPipe(NodeId),
@@ -100,7 +91,6 @@ pub(super) struct LinkMachine<R> {
     unanswered: Frames<R>,
     /// The start of the current outage.
     broken_since: Option<Instant>,
-    last_attach_failed: bool,
     attach_timeout: Duration,
     /// A buffer that is reused, so that effects need no allocation.
     effects: Vec<LinkEffect<R>>,
@@ -111,7 +101,6 @@ impl<R: LinkRecord> LinkMachine<R> {
         Self {
             unanswered: Frames::new(),
             broken_since: None,
-            last_attach_failed: false,
             attach_timeout: FIRST_ATTACH_TIMEOUT,
             effects: Vec::new(),
         }
@@ -134,26 +123,16 @@ impl<R: LinkRecord> LinkMachine<R> {
                 self.broken_since = None;
                 LinkAction::FindLeader
             }
-            LinkEvent::LeaderFound { leader, sessions } => {
-                let timeout = self.attach_timeout;
-                match self.last_attach_failed && sessions > FEW_SESSIONS {
-                    true => LinkAction::Probe { leader, timeout },
-                    false => LinkAction::Reattach { leader, timeout },
-                }
-            }
+            LinkEvent::LeaderFound(leader) => LinkAction::Reattach {
+                leader,
+                timeout: self.attach_timeout,
+            },
             LinkEvent::LeaderUnreachable => self.retry_connect(),
-            LinkEvent::Probed(leader) => {
-                let timeout = FIRST_ATTACH_TIMEOUT;
-                self.attach_timeout = timeout;
-                LinkAction::Reattach { leader, timeout }
-            }
             LinkEvent::Reattached(leader) => {
                 self.attach_timeout = FIRST_ATTACH_TIMEOUT;
-                self.last_attach_failed = false;
                 LinkAction::OpenPipe(leader)
             }
             LinkEvent::AttachFailed(failure) => {
-                self.last_attach_failed = true;
                 if failure == AttachFailure::TimedOut {
                     self.attach_timeout = (2 * self.attach_timeout).min(MAX_ATTACH_TIMEOUT);
                 }

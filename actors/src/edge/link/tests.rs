@@ -10,11 +10,11 @@ use tokio::time::Instant;
 
 use super::LinkMessage::{Append, Attached, Confirm};
 use super::frames::{AnsweredFrame, FRAME_BYTES, LinkRecord};
-use super::machine::AttachFailure::{NotLeader, TimedOut};
+use super::machine::AttachFailure::TimedOut;
 use super::machine::LinkAction::{self, *};
 use super::machine::LinkEffect::{self, *};
 use super::machine::LinkEvent::{self, *};
-use super::machine::{FEW_SESSIONS, FRAMES_IN_FLIGHT, LinkMachine};
+use super::machine::{FRAMES_IN_FLIGHT, LinkMachine};
 
 const LEADER: NodeId = NodeId(2);
 
@@ -79,7 +79,7 @@ impl Story {
 fn connect() -> [Row; 3] {
     [
         (ready(true), vec![], FindLeader),
-        (found(1), vec![], reattach(2)),
+        (LeaderFound(LEADER), vec![], reattach(2)),
         (Reattached(LEADER), vec![], OpenPipe(LEADER)),
     ]
 }
@@ -91,11 +91,6 @@ fn record(size: usize) -> Record {
 
 fn ready(has_sessions: bool) -> LinkEvent<Record> {
     Ready { has_sessions }
-}
-
-fn found(sessions: usize) -> LinkEvent<Record> {
-    let leader = LEADER;
-    LeaderFound { leader, sessions }
 }
 
 fn queued(sizes: &[usize]) -> LinkEvent<Record> {
@@ -140,35 +135,19 @@ fn a_link_connects_only_for_sessions_or_unanswered_records() {
 }
 
 #[test]
-fn many_sessions_are_listed_after_a_failure_only_when_a_probe_succeeds() {
-    let (leader, timeout) = (LEADER, Duration::from_secs(4));
-    Story::new().assert_rows([
-        (found(FEW_SESSIONS + 1), vec![], reattach(2)),
-        (AttachFailed(NotLeader), vec![CountRetry], Disconnect),
-        (found(FEW_SESSIONS), vec![], reattach(2)),
-        (AttachFailed(TimedOut), vec![CountRetry], Disconnect),
-        (found(FEW_SESSIONS + 1), vec![], Probe { leader, timeout }),
-        (Probed(LEADER), vec![], reattach(2)),
-        (Reattached(LEADER), vec![], OpenPipe(LEADER)),
-        (LeaderUnreachable, vec![CountRetry], Disconnect),
-        (found(FEW_SESSIONS + 1), vec![], reattach(2)),
-    ]);
-}
-
-#[test]
 fn the_attach_timeout_doubles_up_to_a_limit_and_is_reset_by_success() {
     let mut story = Story::new();
     for seconds in [2, 4, 8, 16, 16] {
         story.assert_rows([
-            (found(1), vec![], reattach(seconds)),
+            (LeaderFound(LEADER), vec![], reattach(seconds)),
             (AttachFailed(TimedOut), vec![CountRetry], Disconnect),
         ]);
     }
     story.assert_rows([
-        (found(1), vec![], reattach(16)),
+        (LeaderFound(LEADER), vec![], reattach(16)),
         (Reattached(LEADER), vec![], OpenPipe(LEADER)),
         (LeaderUnreachable, vec![CountRetry], Disconnect),
-        (found(1), vec![], reattach(2)),
+        (LeaderFound(LEADER), vec![], reattach(2)),
     ]);
 }
 
@@ -247,7 +226,7 @@ fn only_the_records_that_an_answer_lists_are_rejected() {
         (queued(&[1, 2, 3, 4]), vec![], send_from(0)),
         (answer, vec![Complete(frame())], send_from(0)),
     ]);
-    let stored = frame().outcomes().map(|(_, is_stored)| is_stored);
+    let stored = frame().outcomes().map(|(_, rejection)| rejection.is_none());
     assert_eq!(Vec::from_iter(stored), [false, true, false, true]);
 }
 
@@ -300,7 +279,7 @@ fn an_outage_without_frames_ends_with_the_new_pipe_and_idle_time_is_none() {
         (PipeEnded, vec![], Disconnect),
         (ready(false), vec![], Idle),
         (Woken(Attached), vec![], FindLeader),
-        (found(1), vec![], reattach(2)),
+        (LeaderFound(LEADER), vec![], reattach(2)),
         (Reattached(LEADER), vec![], OpenPipe(LEADER)),
         (PipeOpened, vec![], send_from(0)),
     ]);

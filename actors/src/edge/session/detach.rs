@@ -10,6 +10,7 @@ use crate::ask;
 use crate::edge::DeviceClient;
 use crate::node::Context;
 use crate::node::session::EdgeSession;
+use crate::wire::error::HubError;
 use crate::wire::session::{CloseReason, DetachSession};
 
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -54,7 +55,7 @@ impl DeviceClient {
             why,
         };
         let (identity, partition) = (session.identity.clone(), session.partition);
-        match ask::leader(&self.context, partition, request.clone(), DEADLINE).await {
+        match send_detach(&self.context, partition, request.clone()).await {
             Ok(()) => {}
             Err(error) if error.is_transient() => {
                 tracing::info!(%identity, %error, "the end of a session was not told yet");
@@ -68,12 +69,21 @@ impl DeviceClient {
     }
 }
 
+async fn send_detach(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: DetachSession,
+) -> Result<(), HubError> {
+    let _turn = context.cleanup_turn(partition).await;
+    ask::leader(context, partition, request, DEADLINE).await
+}
+
 /// Retries until a leader answers, because only this node knows how the session ended. The request
 /// is idempotent.
 async fn retry_detach(context: &Arc<Context>, partition: PartitionId, request: DetachSession) {
     loop {
         tokio::time::sleep(RETRY).await;
-        match ask::leader(context, partition, request.clone(), DEADLINE).await {
+        match send_detach(context, partition, request.clone()).await {
             Err(error) if error.is_transient() => {}
             _ => return,
         }

@@ -45,6 +45,7 @@ impl DeviceClient {
             .await;
         let proved = proved.inspect_err(|error| close_if_superseded(slot, error))?;
         slot.renewed(proved.auth, Some(proved.expires_at));
+        self.context.sessions.note_expiry(slot);
         Ok(proved.expires_at)
     }
 
@@ -55,6 +56,10 @@ impl DeviceClient {
         session: Option<ConnectionEpoch>,
     ) -> Result<Proved, HubError> {
         let partition = self.context.home(identity)?;
+        let _turn = match session {
+            Some(_) => self.context.attached_turn(partition).await,
+            None => self.context.newcomer_turn(partition).await?,
+        };
         let request = ProveCredential {
             identity: identity.clone(),
             credential: credential.clone(),

@@ -91,23 +91,24 @@ async fn catch_up(context: Arc<Context>, session: Arc<EdgeSession>) {
     }
 }
 
-/// Asks a partition's leader about all subscribed sessions of this node, until all are up to date.
-pub(crate) async fn catch_up_all(context: Arc<Context>, sessions: Vec<Arc<EdgeSession>>) {
-    let subscribed = sessions.into_iter().filter_map(|session| {
+/// Asks a partition's leader about those of these sessions that are subscribed, until all are up to date.
+pub(crate) async fn catch_up_all(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    sessions: &[Arc<EdgeSession>],
+) {
+    let subscribed = sessions.iter().filter_map(|session| {
         let version = session.desired.lock().version()?;
-        Some((session, version))
+        Some((Arc::clone(session), version))
     });
-    let mut waiting: Vec<_> = subscribed.collect();
-    while let Some((first, _)) = waiting.first() {
-        let partition = first.partition;
-        let rest = waiting.split_off(waiting.len().min(CHUNK));
-        let answered = fetch_missed(&context, partition, &waiting).await;
+    let subscribed = Vec::from_iter(subscribed);
+    let mut rest = &subscribed[..];
+    while !rest.is_empty() {
+        let answered = fetch_missed(context, partition, &rest[..rest.len().min(CHUNK)]).await;
         if answered == 0 {
             tokio::time::sleep(RETRY).await;
         }
-        waiting.drain(..answered);
-        waiting.extend(rest);
-        waiting.retain(|(session, _)| session.close_reason().is_none());
+        rest = rest.get(answered..).unwrap_or_default();
     }
 }
 

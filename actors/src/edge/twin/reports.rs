@@ -27,9 +27,12 @@ impl DeviceClient {
         patch: Patch,
         expected: Option<u64>,
     ) -> impl Future<Output = Result<u64, HubError>> + Send + use<> {
-        let mut answer = session.reports.push(Report { expected, patch });
+        let answer = self
+            .throttle_twin(session)
+            .map(|()| session.reports.push(Report { expected, patch }));
         let (devices, session) = (self.clone(), Arc::clone(session));
         async move {
+            let mut answer = answer?;
             let _turn = session.reports.turn.lock().await;
             loop {
                 match answer.try_recv() {
@@ -68,6 +71,7 @@ impl DeviceClient {
         };
 
         for (caller, answer) in callers.into_iter().zip(answers) {
+            self.record_twin_operation(session, "updateTwin", answer.as_ref().err());
             // A device that has gone does not wait for its answer.
             let _ = caller.send(answer);
         }

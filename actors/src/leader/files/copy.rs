@@ -28,7 +28,7 @@ const CONCURRENT_COPIES: usize = 4;
 pub(crate) async fn copy_files(leadership: Leadership) {
     let (mut cursor, mut backoff, mut has_failed) = (ETag(0), POLL_INTERVAL, false);
     loop {
-        let settings = leadership.context.file_settings();
+        let settings = leadership.context.stored::<FileStoreSettings>();
         let page = next_page(&leadership, &settings, cursor).await;
         let Some(last) = page.last() else {
             if !std::mem::take(&mut has_failed) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use roost_model::document::FileStoreSettings;
 use roost_model::file::{FileCondition, FileTotals};
 use roost_model::{ETag, Timestamp};
 use roost_partition::{DeleteFile, ExpireUploads, FileCommand, FileMarks};
@@ -53,7 +54,7 @@ async fn sweep(
     {
         return Ok(());
     }
-    let settings = leadership.context.file_settings();
+    let settings = leadership.context.stored::<FileStoreSettings>();
     if settings.object_store.is_empty() {
         totals.uncopied_files = 0;
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use roost_model::PartitionId;
+use roost_model::document::JobSettings;
 use roost_model::job::{Job, JobSpec, ShareReport};
 use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, Reader};
 use tokio::time::Instant;
@@ -159,7 +160,7 @@ impl Coordinator {
         if !context.cluster.may_drop_by_age() {
             return Ok(());
         }
-        let kept = Duration::from_secs(context.job_settings().job_history_seconds.into());
+        let kept = Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());
         let before = leadership.now().saturating_sub(kept);
         let old = leadership.read(move |reader| {
             Ok((

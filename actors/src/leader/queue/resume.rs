@@ -11,12 +11,9 @@ pub(crate) async fn wake_receivers(leadership: Leadership) {
         return;
     }
     let found = blocking::run(move || {
-        let sessions = reader.sessions()?;
-        let wanting = sessions
-            .into_iter()
-            .filter(|(_, session)| session.channels.wants_messages());
+        let wanting = reader.session_names_where(|session| session.channels.wants_messages())?;
         let mut found = Vec::new();
-        for (identity, _) in wanting {
+        for roost_partition::EndedSession { identity, .. } in wanting {
             if reader.queue_depth(&identity)? > 0 {
                 found.push(identity);
             }

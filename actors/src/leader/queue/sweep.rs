@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use roost_model::Timestamp;
+use roost_model::feed::{Category, Operation, Severity};
 use roost_partition::{PartitionError, SweepQueues};
 
 use crate::leader::Leadership;
@@ -38,7 +39,17 @@ async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Res
             most: AT_ONCE,
             limits: leadership.queue_limits(),
         };
-        if !leadership.propose(command).await?.more {
+        let swept = leadership.propose(command).await?;
+        if swept.messages > 0 {
+            let expired = Operation::new(Category::C2DCommands, "messageExpired")
+                .with("count", swept.messages);
+            let reason =
+                "messages expired before their devices completed them, and are dead letters";
+            leadership
+                .context
+                .record(expired.because(Severity::Warning, reason));
+        }
+        if !swept.more {
             return Ok(());
         }
     }

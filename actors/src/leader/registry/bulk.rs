@@ -13,6 +13,7 @@ use roost_partition::{
 use super::identity::{edge_keys, new_identity};
 use super::{close_revoked, with_code};
 use crate::leader::device_stream::revalidate_streams;
+use crate::leader::gateway::{gateways_among, revoke_below};
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::proposal::Proposal;
 use crate::leader::revocation::end_modules_without_key;
@@ -113,6 +114,12 @@ async fn apply_entry(
         _ => None,
     });
     let mut devices: Vec<_> = deleted.collect();
+    let changing = commands.iter().filter_map(|command| match command {
+        Command::DeleteIdentity(delete) => Some(&delete.identity),
+        Command::PutIdentity(put) if put.mode != PutMode::Create => Some(&put.draft.identity),
+        _ => None,
+    });
+    let gateways = gateways_among(leadership, changing)?;
     let outcomes = leadership
         .propose_many(commands.into_iter().map(BulkCommand))
         .await?;
@@ -143,6 +150,7 @@ async fn apply_entry(
     devices.extend(changed.iter().map(|record| record.identity.device.clone()));
     revalidate_streams(leadership, devices).await;
     end_modules_without_key(leadership, &changed).await?;
+    revoke_below(leadership, gateways).await?;
     Ok(failures)
 }
 

@@ -7,6 +7,7 @@ use super::{close_revoked, identity_view, with_code};
 use crate::leader::Leadership;
 use crate::leader::device::{Device, ServeAtDevice};
 use crate::leader::device_stream::revalidate_streams;
+use crate::leader::gateway::{gateways_among, revoke_below};
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::revocation::end_modules_without_key;
 use crate::node::random::symmetric_keys;
@@ -83,6 +84,7 @@ async fn update_identity(
     precondition: Precondition,
 ) -> Result<IdentityView, Refused> {
     let edge = edge_keys(&draft)?;
+    let gateways = gateways_among(&leadership, [&draft.identity])?;
     let disabled = draft.status == Status::Disabled;
     let command = UpdateIdentity {
         identity: draft.identity,
@@ -104,6 +106,7 @@ async fn update_identity(
     close_revoked(&leadership, with_code(updated.ended, code)).await;
     revalidate_streams(&leadership, vec![updated.record.identity.device.clone()]).await;
     end_modules_without_key(&leadership, std::slice::from_ref(&updated.record)).await?;
+    revoke_below(&leadership, gateways).await?;
     identity_view(leadership.reader(), updated.record)
 }
 
@@ -114,6 +117,7 @@ async fn delete_identity(
     precondition: Precondition,
 ) -> Result<(), Refused> {
     let device = identity.device.clone();
+    let gateways = gateways_among(&leadership, [&identity])?;
     let command = DeleteIdentity {
         identity,
         precondition,
@@ -125,7 +129,7 @@ async fn delete_identity(
     )
     .await;
     revalidate_streams(&leadership, vec![device]).await;
-    Ok(())
+    revoke_below(&leadership, gateways).await
 }
 
 /// Keys for the modules that an Edge device has.

@@ -5,6 +5,7 @@ use roost_partition::RegenerateKeys;
 
 use super::{close_revoked, with_code};
 use crate::leader::device_stream::revalidate_streams;
+use crate::leader::gateway::{gateways_among, revoke_below};
 use crate::leader::revocation::end_modules_without_key;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::random::symmetric_keys;
@@ -19,6 +20,7 @@ impl ServeAtLeader for ReplaceKeys {
         if identities.is_empty() {
             return Ok(Vec::new());
         }
+        let gateways = gateways_among(leadership, &identities)?;
         let mut commands = Vec::with_capacity(identities.len());
         for identity in identities {
             let fresh = symmetric_keys()?;
@@ -50,6 +52,7 @@ impl ServeAtLeader for ReplaceKeys {
         let devices = changed.iter().map(|record| record.identity.device.clone());
         revalidate_streams(leadership, devices.collect()).await;
         end_modules_without_key(leadership, &changed).await?;
+        revoke_below(leadership, gateways).await?;
         Ok(answers)
     }
 }

@@ -8,7 +8,9 @@
 use roost_cluster::HubSettings;
 use roost_model::{Identity, Permissions, Timestamp};
 
-use super::{AuthError, covers, covers_in_any_case, parse, permitted, signed_by_policy};
+use super::{
+    AuthError, covers, covers_in_any_case, gateway_of, parse, permitted, signed_by_policy,
+};
 use crate::node::Context;
 use crate::wire::credential::Credential;
 use crate::wire::error::HubError;
@@ -64,6 +66,9 @@ fn check_without_record(
     };
     let resource = identity.resource();
     let checked = parse(token, now).and_then(|token| {
+        if gateway_of(credential, identity).is_some() {
+            return Ok(CredentialCheck::Open);
+        }
         if token.policy().is_none() {
             covers_in_any_case(settings, &token, &resource)?;
             return Ok(CredentialCheck::Open);

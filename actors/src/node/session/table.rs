@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dashmap::DashMap;
@@ -11,11 +12,16 @@ use roost_model::{AuthKind, ConnectionEpoch, Identity, PartitionId, Timestamp};
 use super::EdgeSession;
 use crate::wire::session::CloseReason;
 
+/// Sessions of a hub that are closed in one second for their expired credentials.
+const EXPIRED_AT_ONCE: usize = 10_000;
+
 /// A hub's sessions at this node, by partition, so that work for one partition does not visit the
 /// others.
 #[derive(Debug, Default)]
 pub struct Sessions {
     by_partition: DashMap<PartitionId, HashMap<Identity, Arc<EdgeSession>>>,
+    /// No credential runs out before this time, in milliseconds.
+    first_expiry: AtomicU64,
 }
 
 // === impl Sessions ===
@@ -24,6 +30,7 @@ impl Sessions {
     /// Keeps a session; an older one of the same identity on this node ends.
     pub(crate) fn insert(&self, slot: Arc<EdgeSession>) {
         let mut sessions = self.by_partition.entry(slot.partition).or_default();
+        self.note_expiry(&slot);
         let over = match sessions.entry(slot.identity.clone()) {
             Entry::Vacant(free) => {
                 free.insert(slot);
@@ -96,6 +103,19 @@ impl Sessions {
         sessions.map_or_else(Vec::new, |held| held.values().cloned().collect())
     }
 
+    /// The same if there are at most so many.
+    pub(crate) fn of_few(
+        &self,
+        partition: PartitionId,
+        most: usize,
+    ) -> Option<Vec<Arc<EdgeSession>>> {
+        let count = self
+            .by_partition
+            .get(&partition)
+            .map_or(0, |held| held.len());
+        (count <= most).then(|| self.of(partition))
+    }
+
     /// Whether there is any of them.
     pub(crate) fn has_any_of(&self, partition: PartitionId) -> bool {
         let sessions = self.by_partition.get(&partition);
@@ -112,20 +132,36 @@ impl Sessions {
         self.by_partition.iter().all(|held| held.is_empty())
     }
 
-    /// Ends every session whose credential ran out: a token's after `grace`, a certificate's at once.
+    /// Makes [`Sessions::expire`] look for a session whose credential is new.
+    pub(crate) fn note_expiry(&self, slot: &EdgeSession) {
+        if let Some((expires_at, _)) = slot.expiry() {
+            self.first_expiry
+                .fetch_min(expires_at.as_millis(), Ordering::AcqRel);
+        }
+    }
+
+    /// Ends sessions whose credential ran out: a token's after `grace`, a certificate's at once. Past
+    /// [`EXPIRED_AT_ONCE`] the rest is left to the next call, since their devices all come back.
     pub(crate) fn expire(&self, now: Timestamp, grace: Duration) {
+        if now.as_millis() < self.first_expiry.load(Ordering::Acquire) {
+            return;
+        }
+        self.first_expiry.store(u64::MAX, Ordering::Release);
+        let (mut room, mut first) = (EXPIRED_AT_ONCE, u64::MAX);
         self.for_each(|slot| {
-            let Some((expires_at, kind)) = slot.expiry() else {
-                return;
+            let (ends_at, reason) = match slot.expiry() {
+                Some((at, AuthKind::Sas)) => (at.saturating_add(grace), CloseReason::TokenExpired),
+                Some((at, AuthKind::X509)) => (at, CloseReason::CertificateExpired),
+                None => return,
             };
-            let (ends_at, reason) = match kind {
-                AuthKind::Sas => (expires_at.saturating_add(grace), CloseReason::TokenExpired),
-                AuthKind::X509 => (expires_at, CloseReason::CertificateExpired),
-            };
-            if ends_at <= now {
+            if ends_at > now || room == 0 {
+                first = first.min(ends_at.as_millis());
+            } else if slot.close_reason().is_none() {
                 slot.close(reason);
+                room -= 1;
             }
         });
+        self.first_expiry.fetch_min(first, Ordering::AcqRel);
     }
 
     /// Ends all sessions: the node stops.
@@ -133,7 +169,7 @@ impl Sessions {
         self.for_each(|slot| slot.close(reason));
     }
 
-    fn for_each(&self, act: impl Fn(&EdgeSession)) {
+    fn for_each(&self, mut act: impl FnMut(&EdgeSession)) {
         for held in &self.by_partition {
             held.values().for_each(|slot| act(slot));
         }

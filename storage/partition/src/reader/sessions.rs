@@ -38,6 +38,14 @@ impl Reader {
         self.sessions_where(|state| state.node == node)
     }
 
+    /// The epoch of the identity's session, if one is attached. Does not touch the disk.
+    pub fn session_epoch(&self, identity: &Identity) -> Option<ConnectionEpoch> {
+        let sessions = self.shared.sessions.read();
+        sessions
+            .get(&identity_key(identity))
+            .map(|state| state.epoch)
+    }
+
     /// The epoch of the newest session that was attached.
     pub fn last_epoch(&self) -> ConnectionEpoch {
         self.row().last_epoch

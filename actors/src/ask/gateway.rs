@@ -1,0 +1,163 @@
+//! Walks from a device up to a gateway. A chain that a client names is never believed, only compared.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::{
+    Authentication, DeviceId, EdgeScope, ErrorCode, GatewayGrant, GatewayProof, Identity,
+    IdentityRecord,
+};
+
+use crate::node::Context;
+use crate::wire::error::HubError;
+use crate::wire::gateway::{GatewayView, ReadGateway};
+
+/// Source: "Connect Azure IoT Edge devices to create a hierarchy": at most five layers.
+const MAX_GATEWAYS: usize = 5;
+const DEADLINE: Duration = Duration::from_secs(5);
+
+/// Reads Edge devices from their leaders, each one once. Every method fails with 503001 when one has no leader.
+pub(crate) struct Gateways<'a> {
+    context: &'a Arc<Context>,
+    read: HashMap<DeviceId, Option<GatewayView>>,
+}
+
+impl<'a> Gateways<'a> {
+    pub(crate) fn new(context: &'a Arc<Context>) -> Self {
+        Self {
+            context,
+            read: HashMap::new(),
+        }
+    }
+
+    /// An enabled Edge device.
+    pub(crate) async fn get(&mut self, id: &DeviceId) -> Result<Option<&GatewayView>, HubError> {
+        if !self.read.contains_key(id) {
+            let home = self.context.home(&Identity::device(id.clone()))?;
+            let view = super::leader(self.context, home, ReadGateway(id.clone()), DEADLINE).await?;
+            self.read.insert(id.clone(), view);
+        }
+        Ok(self.read.get(id).and_then(Option::as_ref))
+    }
+
+    async fn with_scope(&mut self, scope: &str) -> Result<Option<&GatewayView>, HubError> {
+        let Ok(parsed) = EdgeScope::parse(scope) else {
+            return Ok(None);
+        };
+        let view = self.get(&parsed.device).await?;
+        Ok(view.filter(|view| view.device.device_scope.as_deref() == Some(scope)))
+    }
+
+    /// The scopes from a device up to a gateway, which may be the device itself.
+    ///
+    /// # Errors
+    /// 401003 unless enabled Edge devices lead there.
+    pub(crate) async fn scopes_up_to(
+        &mut self,
+        device: &IdentityRecord,
+        gateway: &DeviceId,
+    ) -> Result<Vec<String>, HubError> {
+        let mut next = match device.identity.device == *gateway {
+            true => device.device_scope.clone().filter(|_| device.iot_edge),
+            false => device.parent_scopes.first().cloned(),
+        };
+        let mut scopes = Vec::new();
+        while let Some(scope) = next.filter(|_| scopes.len() < MAX_GATEWAYS) {
+            let Some(view) = self.with_scope(&scope).await? else {
+                break;
+            };
+            scopes.push(scope);
+            if view.device.identity.device == *gateway {
+                return Ok(scopes);
+            }
+            next = view.device.parent_scopes.first().cloned();
+        }
+        Err(not_below(&device.identity, gateway))
+    }
+
+    /// Whether the gateways of a grant still stand above each other, and the highest still has its proof.
+    pub(crate) async fn uphold(&mut self, grant: &GatewayGrant) -> Result<bool, HubError> {
+        for (level, scope) in grant.scopes.iter().enumerate() {
+            let Some(view) = self.with_scope(scope).await? else {
+                return Ok(false);
+            };
+            let holds = match grant.scopes.get(level + 1) {
+                Some(above) => view.device.parent_scopes.first() == Some(above),
+                None => has_proof(view, grant.proof),
+            };
+            if !holds {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+fn has_proof(view: &GatewayView, proof: GatewayProof) -> bool {
+    match proof {
+        GatewayProof::Session(epoch) => view.sessions.contains(&epoch),
+        GatewayProof::Key(key) => view.hub.as_ref().is_some_and(|hub| {
+            let mut signers = [hub, &view.device].into_iter();
+            signers.any(|signer| matches!(&signer.authentication, Authentication::Sas(keys) if keys.have(key)))
+        }),
+    }
+}
+
+/// The refusal for an identity that is not below a gateway, whether it exists or not.
+pub(crate) fn not_below(identity: &Identity, gateway: &DeviceId) -> HubError {
+    let reason = format!(
+        "{} is not a device below the gateway {gateway}, through enabled Edge devices",
+        identity.device
+    );
+    HubError::new(ErrorCode::IotHubUnauthorized, reason)
+}
+
+/// Compares a client's chain, such as `leaf;child;top` or `top/filter;top`, with the real one. An empty one is none.
+pub(crate) fn check_chain(
+    claimed: Option<&str>,
+    target: &Identity,
+    scopes: &[String],
+) -> Result<(), HubError> {
+    let tidy =
+        |chain: &str| Vec::from_iter(chain.split(';').filter(|part| !part.is_empty())).join(";");
+    let claimed = tidy(claimed.unwrap_or_default());
+    let above = scopes
+        .iter()
+        .filter_map(|scope| EdgeScope::parse(scope).ok());
+    let above: String = above
+        .filter(|scope| scope.device != target.device)
+        .map(|scope| format!(";{}", scope.device))
+        .collect();
+    let device = &target.device;
+    let forms = [
+        format!("{target}{above}"),
+        format!("{device}{above}"),
+        format!("{target};{device}{above}"),
+    ];
+    if claimed.is_empty() || forms.iter().any(|form| tidy(form) == claimed) {
+        return Ok(());
+    }
+    let reason = format!("the auth chain {claimed:.300?} is not that of {target}");
+    Err(HubError::new(ErrorCode::IotHubUnauthorized, reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chain_names_each_device_from_the_target_up_to_the_caller() {
+        let scopes = ["child", "top"].map(|id| format!("ms-azure-iot-edge://{id}-1"));
+        let fits = |chain, target: &str, scopes| {
+            check_chain(Some(chain), &target.parse().unwrap(), scopes).is_ok()
+        };
+        assert!(fits("leaf;child;top", "leaf", &scopes) && fits(";", "leaf", &scopes));
+        assert!(
+            fits("top/filter;top", "top/filter", &scopes[1..]) && fits("top", "top", &scopes[1..])
+        );
+        for wrong in ["leaf;top", "other;child;top", "leaf;child;top;leaf", "leaf"] {
+            assert!(!fits(wrong, "leaf", &scopes), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! [Key-value entries](roost_model::kv) in the hub's partitions. All reads are linearizable, and all calls fail with
+//! 503001 when the partition has no leader. Before the cluster's upgrade is finished there are no entries.
+
+use roost_model::kv::{Entry, Key, Keyspace, Transaction};
+use roost_model::{DeviceId, ETag, ErrorCode, PartitionId, partition_of};
+use roost_partition::EntryCommand;
+
+use super::HubClient;
+use crate::wire::entries::{CountEntries, ListEntries, ReadEntries, WriteEntries};
+use crate::wire::error::HubError;
+
+impl HubClient {
+    /// All partitions of the hub.
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        self.all_partitions()
+    }
+
+    /// The partition of a device with this id, in any case. Names that are no ids share one partition.
+    pub fn partition_of_name(&self, name: &str) -> PartitionId {
+        DeviceId::parse(name).map_or(PartitionId(0), |id| {
+            partition_of(&id, self.partition_count())
+        })
+    }
+
+    /// Whether this node leads a partition, as far as it knows.
+    pub fn leads(&self, partition: PartitionId) -> bool {
+        self.context.led_replica(partition).is_some()
+    }
+
+    /// The entry of each key, in order.
+    pub async fn read_entries(
+        &self,
+        partition: PartitionId,
+        keys: Vec<Key>,
+    ) -> Result<Vec<Option<Entry>>, HubError> {
+        match self.context.has_documents() {
+            true => self.ask(partition, ReadEntries(keys)).await,
+            false => Ok(vec![None; keys.len()]),
+        }
+    }
+
+    /// The next entries after the key `after` that begin with `prefix`: at most `most`, and about a mebibyte. Only an
+    /// empty list means that there are no more.
+    pub async fn list_entries(
+        &self,
+        partition: PartitionId,
+        keyspace: Keyspace,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        most: usize,
+    ) -> Result<Vec<Entry>, HubError> {
+        if !self.context.has_documents() {
+            return Ok(Vec::new());
+        }
+        let request = ListEntries {
+            prefix: Key::new(keyspace, prefix),
+            after: after.map(<[u8]>::to_vec),
+            most: most.try_into().unwrap_or(u32::MAX),
+        };
+        self.ask(partition, request).await
+    }
+
+    /// The number of entries that begin with `prefix`. The leader reads them all.
+    pub async fn count_entries(
+        &self,
+        partition: PartitionId,
+        keyspace: Keyspace,
+        prefix: &[u8],
+    ) -> Result<u64, HubError> {
+        match self.context.has_documents() {
+            true => {
+                self.ask(partition, CountEntries(Key::new(keyspace, prefix)))
+                    .await
+            }
+            false => Ok(0),
+        }
+    }
+
+    /// Runs a transaction, and returns the entity tag of the entries that it wrote.
+    ///
+    /// # Errors
+    /// 412001 when a condition fails, 409000 before the cluster's upgrade is finished. After 503001 it may have run.
+    pub async fn commit(
+        &self,
+        partition: PartitionId,
+        transaction: Transaction,
+    ) -> Result<ETag, HubError> {
+        let written = self
+            .write_entries(partition, EntryCommand::Commit(transaction))
+            .await;
+        written.map_err(|error| match error.code() {
+            ErrorCode::PreconditionFailed => {
+                HubError::new(error.code(), "the entry has changed since it was read")
+            }
+            _ => error,
+        })
+    }
+
+    pub(super) async fn write_entries(
+        &self,
+        partition: PartitionId,
+        command: EntryCommand,
+    ) -> Result<ETag, HubError> {
+        self.context.require_documents("stores this")?;
+        self.ask(partition, WriteEntries(command)).await
+    }
+}

@@ -1,0 +1,62 @@
+//! The feed of operations, and the history of connections.
+
+use std::time::Duration;
+
+use roost_model::feed::{FeedPage, FeedPosition, Operation};
+use roost_model::history::Connection;
+use roost_model::{Identity, NodeId};
+
+use super::HubClient;
+use crate::ask;
+use crate::wire::entries::ReadHistory;
+use crate::wire::error::HubError;
+use crate::wire::feed::ReadFeed;
+
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+impl HubClient {
+    /// All nodes of the cluster.
+    pub fn nodes(&self) -> Vec<NodeId> {
+        self.context.nodes()
+    }
+
+    /// Adds an operation to this node's feed, with the node and its time. It does not block.
+    pub fn record(&self, operation: Operation) {
+        self.context.record(operation);
+    }
+
+    /// A node's next records. If it has none, it waits for some, up to `wait` or a minute.
+    ///
+    /// # Errors
+    /// 503001 when the node does not answer, 409000 when it runs an older release.
+    pub async fn read_feed(
+        &self,
+        node: NodeId,
+        after: FeedPosition,
+        wait: Duration,
+    ) -> Result<FeedPage, HubError> {
+        let wait = wait.min(LONGEST_WAIT);
+        let request = ReadFeed {
+            after,
+            wait_ms: wait.as_millis() as u32,
+        };
+        Ok(ask::node(&self.context, node, request, wait + ask::NODE_DEADLINE).await?)
+    }
+
+    /// An identity's last connections, the newest first, linearizably. They are kept once all nodes are upgraded.
+    ///
+    /// # Errors
+    /// 404001 or 404010 when there is no such identity.
+    pub async fn connection_history(
+        &self,
+        identity: &Identity,
+    ) -> Result<Vec<Connection>, HubError> {
+        match self.context.has_documents() {
+            true => {
+                self.ask(self.home(identity)?, ReadHistory(identity.clone()))
+                    .await
+            }
+            false => Ok(Vec::new()),
+        }
+    }
+}

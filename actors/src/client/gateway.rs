@@ -1,0 +1,129 @@
+//! Edge devices and those below them. All calls fail with 503001 when a partition has no leader, and with 409000 before
+//! the cluster's upgrade is finished.
+
+use futures::future::try_join_all;
+use roost_model::{DeviceId, ErrorCode, Identity};
+
+use super::HubClient;
+use crate::ask::gateway::{Gateways, check_chain, not_below};
+use crate::wire::error::HubError;
+use crate::wire::gateway::{ApplyContent, CountChildren, ListChildren};
+use crate::wire::registry::{IdentityDraft, IdentityView};
+
+const FEATURE: &str = "serves gateways";
+
+impl HubClient {
+    /// Checks that a target's device is a gateway itself or below it, and that a chain which the gateway has named is
+    /// the real one. The target may be disabled, and its module need not exist.
+    ///
+    /// # Errors
+    /// 401003, whether the device is unknown or another's.
+    pub async fn verify_chain(
+        &self,
+        gateway: &DeviceId,
+        target: &Identity,
+        claimed: Option<&str>,
+    ) -> Result<(), HubError> {
+        self.context.require_documents(FEATURE)?;
+        let device = match self
+            .identity(&Identity::device(target.device.clone()))
+            .await
+        {
+            Err(error) if error.code() == ErrorCode::DeviceNotFound => {
+                return Err(not_below(target, gateway));
+            }
+            found => found?.record,
+        };
+        let scopes = Gateways::new(&self.context)
+            .scopes_up_to(&device, gateway)
+            .await?;
+        check_chain(claimed, target, &scopes)
+    }
+
+    /// The first direct children of a device after an id, by id, disabled ones too.
+    ///
+    /// # Errors
+    /// 404001 when there is no such device.
+    pub async fn children(
+        &self,
+        device: &DeviceId,
+        after: Option<&DeviceId>,
+        most: usize,
+    ) -> Result<Vec<IdentityView>, HubError> {
+        let Some(scope) = self.scope_of(device).await? else {
+            return Ok(Vec::new());
+        };
+        let request = ListChildren {
+            scope,
+            after: after.cloned(),
+            most: most.try_into().unwrap_or(u32::MAX),
+        };
+        let asked = Vec::from_iter(
+            self.all_partitions()
+                .map(|partition| self.ask(partition, request.clone())),
+        );
+        let mut all = try_join_all(asked).await?.concat();
+        all.sort_unstable_by(|a, b| a.record.identity.cmp(&b.record.identity));
+        all.truncate(most);
+        Ok(all)
+    }
+
+    /// Creates a child of a plain MQTT gateway, unless a device of that id exists.
+    ///
+    /// # Errors
+    /// 401003 for a gateway that is no Edge device, 403002 at `mqtt.max_children`; as [`HubClient::create_identity`].
+    pub async fn create_child(&self, gateway: &DeviceId, child: &DeviceId) -> Result<(), HubError> {
+        let child = Identity::device(child.clone());
+        let scope = self
+            .scope_of(gateway)
+            .await?
+            .ok_or_else(|| not_below(&child, gateway))?;
+        let asked = Vec::from_iter(
+            self.all_partitions()
+                .map(|partition| self.ask(partition, CountChildren(scope.clone()))),
+        );
+        let (count, most) = (
+            try_join_all(asked).await?.into_iter().sum::<u64>(),
+            self.mqtt_settings().max_children,
+        );
+        if count >= most.into() {
+            let reason = format!("{gateway} has {count} children, and mqtt.max_children is {most}");
+            return Err(HubError::new(ErrorCode::IotHubQuotaExceeded, reason));
+        }
+        let draft = IdentityDraft {
+            device_scope: Some(scope),
+            ..IdentityDraft::new(child)
+        };
+        match self.create_identity(draft).await {
+            Err(error) if error.code() != ErrorCode::DeviceAlreadyExists => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Sets the twins of an Edge device's modules to a `modulesContent`, all in one entry.
+    ///
+    /// # Errors
+    /// 400004 for an invalid content or a device that is no Edge device, 404001, 409000 if a deployment targets it.
+    pub async fn apply_configuration_content(
+        &self,
+        device: &DeviceId,
+        content: &str,
+    ) -> Result<(), HubError> {
+        self.context.require_documents(FEATURE)?;
+        let request = ApplyContent {
+            device: device.clone(),
+            content: content.to_owned(),
+        };
+        self.ask(self.home(&Identity::device(device.clone()))?, request)
+            .await
+    }
+
+    async fn scope_of(&self, device: &DeviceId) -> Result<Option<String>, HubError> {
+        self.context.require_documents(FEATURE)?;
+        let record = self
+            .identity(&Identity::device(device.clone()))
+            .await?
+            .record;
+        Ok(record.device_scope.filter(|_| record.iot_edge))
+    }
+}

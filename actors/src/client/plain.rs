@@ -1,0 +1,162 @@
+//! Logins and retained messages of plain MQTT devices. All calls fail with 503001 when a partition has no leader.
+
+use std::collections::BTreeMap;
+
+use bincode::Decode;
+use futures::future::{join_all, try_join_all};
+use roost_model::document::MqttSettings;
+use roost_model::kv::{Entry, Key, Keyspace};
+use roost_model::plain::{self, Login, PasswordHash, Retained};
+use roost_model::{
+    DeviceId, ErrorCode, Identity, PartitionId, Precondition, SequenceNumber, codec,
+};
+use roost_partition::EntryCommand;
+
+use super::HubClient;
+use crate::node::random;
+use crate::wire::entries::{LoginView, ReadLogin, SetLogins};
+use crate::wire::error::HubError;
+
+const PAGE: usize = 1000;
+
+impl HubClient {
+    /// The section `mqtt` of the hub's settings.
+    pub fn mqtt_settings(&self) -> MqttSettings {
+        self.context.stored()
+    }
+
+    /// # Errors
+    /// 404001 when there is no such device.
+    pub async fn login(&self, device: &DeviceId) -> Result<LoginView, HubError> {
+        let identity = Identity::device(device.clone());
+        if self.context.has_documents() {
+            return self
+                .ask(self.home(&identity)?, ReadLogin(device.clone()))
+                .await;
+        }
+        let record = self.identity(&identity).await?.record;
+        Ok(LoginView {
+            login: None,
+            etag: record.etag,
+            is_enabled: record.is_enabled(),
+        })
+    }
+
+    /// Replaces logins, each on a condition on its identity's entity tag, and returns the results in order: 404001,
+    /// 412001, or 409000 before the cluster's upgrade is finished. The sessions that this revokes are cut when it returns.
+    pub async fn set_logins(
+        &self,
+        logins: Vec<(DeviceId, Login, Precondition)>,
+    ) -> Vec<Result<(), HubError>> {
+        let mut results = vec![self.context.require_documents("serves plain MQTT"); logins.len()];
+        let mut homes: BTreeMap<PartitionId, (Vec<usize>, Vec<_>)> = BTreeMap::new();
+        for (place, login) in logins
+            .into_iter()
+            .enumerate()
+            .filter(|(place, _)| results[*place].is_ok())
+        {
+            let home = homes
+                .entry(self.partition_of_name(login.0.as_str()))
+                .or_default();
+            home.0.push(place);
+            home.1.push(login);
+        }
+        let asked = homes
+            .into_iter()
+            .map(|(home, (places, logins))| async move {
+                (places, self.ask(home, SetLogins(logins)).await)
+            });
+        for (places, answer) in join_all(Vec::from_iter(asked)).await {
+            for (index, place) in places.into_iter().enumerate() {
+                let failure = answer.as_ref().map(|all| all.get(index).cloned().flatten());
+                results[place] = match failure {
+                    Ok(failure) => failure.map_or(Ok(()), |failure| Err(failure.into())),
+                    Err(error) => Err(error.clone()),
+                };
+            }
+        }
+        results
+    }
+
+    /// A partition's next logins by device; an empty list after the last.
+    pub async fn list_logins(
+        &self,
+        partition: PartitionId,
+        after: Option<&DeviceId>,
+    ) -> Result<Vec<(DeviceId, Login)>, HubError> {
+        let after = after.map(|device| device.as_str().as_bytes());
+        let entries = self
+            .list_entries(partition, Keyspace::Login, &[], after, PAGE)
+            .await?;
+        let each = entries.iter().map(|entry| {
+            let device =
+                DeviceId::parse(&String::from_utf8_lossy(&entry.key.bytes)).map_err(unreadable)?;
+            Ok((device, decode(entry)?))
+        });
+        each.collect()
+    }
+
+    /// The number of devices that have a profile.
+    pub async fn profile_use(&self, profile: &str) -> Result<u64, HubError> {
+        let read =
+            |partition| self.read_entries(partition, vec![Key::new(Keyspace::ProfileUse, profile)]);
+        let counts = try_join_all(Vec::from_iter(self.all_partitions().map(read))).await?;
+        counts.iter().flatten().flatten().map(decode::<u64>).sum()
+    }
+
+    /// Hashes a password with a new salt. One that the hub has drawn at random gets a quick hash.
+    pub async fn hash_password(
+        &self,
+        password: Vec<u8>,
+        is_generated: bool,
+    ) -> Result<PasswordHash, HubError> {
+        let [salt @ .., _, _, _, _] = random::sixteen_bytes()?;
+        if is_generated {
+            return Ok(PasswordHash::of_generated(&password, salt));
+        }
+        self.context
+            .node
+            .passwords
+            .run(false, move || PasswordHash::of_chosen(&password, salt))
+            .await
+    }
+
+    /// A partition's next retained messages and tombstones whose topics begin with `prefix`, in the byte order of their
+    /// topics; an empty list after the last.
+    pub async fn list_retained(
+        &self,
+        partition: PartitionId,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<Vec<Retained>, HubError> {
+        let (prefix, after) = (prefix.as_bytes(), after.map(str::as_bytes));
+        let entries = self
+            .list_entries(partition, Keyspace::Retained, prefix, after, PAGE)
+            .await?;
+        entries.iter().map(decode).collect()
+    }
+
+    /// Removes the retained messages of these topics from a partition, unless newer ones have replaced them.
+    pub async fn remove_retained(
+        &self,
+        partition: PartitionId,
+        topics: Vec<(String, SequenceNumber)>,
+    ) -> Result<(), HubError> {
+        self.write_entries(partition, EntryCommand::RemoveRetained(topics))
+            .await
+            .map(drop)
+    }
+}
+
+fn decode<T: Decode<()>>(entry: &Entry) -> Result<T, HubError> {
+    codec::decode(plain::VERSION, &entry.value)
+        .map(|(_, value)| value)
+        .map_err(unreadable)
+}
+
+fn unreadable(error: impl std::fmt::Display) -> HubError {
+    HubError::new(
+        ErrorCode::ServerError,
+        format!("a stored entry cannot be read: {error}"),
+    )
+}

@@ -1,0 +1,52 @@
+//! The hub's rate limits for back ends, and the reports by which nodes share them.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use roost_model::throttle::OperationClass;
+use tokio::time::{Instant, sleep_until};
+
+use super::HubClient;
+use crate::ask;
+use crate::node::Context;
+use crate::node::throttle::Demand;
+use crate::node::throttle::shares::ROUND;
+use crate::wire::error::HubError;
+
+impl HubClient {
+    /// Counts one operation against the hub's limit for its class. It does not block.
+    ///
+    /// # Errors
+    /// 429001 above the limit.
+    pub fn throttle(&self, class: OperationClass) -> Result<(), HubError> {
+        Ok(self.context.try_throttle(Demand {
+            class,
+            count: 1,
+            identity: None,
+            device: None,
+        })?)
+    }
+}
+
+/// Reports this node's demand to the others, for as long as the hub has a limit.
+pub(crate) async fn share_limits(context: Arc<Context>) {
+    let mut meta = context.meta.clone();
+    loop {
+        meta.mark_unchanged();
+        if !context.configure_throttle() && meta.changed().await.is_err() {
+            return;
+        }
+        while context.is_throttling() && !meta.has_changed().unwrap_or(false) {
+            let (end, report) = (Instant::now() + ROUND, context.end_throttle_round());
+            let others = context
+                .nodes()
+                .into_iter()
+                .filter(|node| *node != report.node);
+            join_all(Vec::from_iter(
+                others.map(|node| ask::node(&context, node, report.clone(), ROUND)),
+            ))
+            .await;
+            sleep_until(end).await;
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Authenticates plain MQTT devices at their edge, so that hashing passwords is spread over all nodes.
+
+use std::time::Duration;
+
+use roost_model::{DeviceId, ErrorCode, Identity};
+
+use super::DeviceClient;
+use crate::ask;
+use crate::wire::credential::Credential;
+use crate::wire::entries::ReadLogin;
+use crate::wire::error::HubError;
+use crate::wire::session::Claim;
+use crate::wire::trouble::TroubleKind;
+
+const DEADLINE: Duration = Duration::from_secs(8);
+
+impl DeviceClient {
+    /// Checks a device's password, or else its credential. Returns its profile, and the claim to connect with.
+    ///
+    /// # Errors
+    /// 401003 alike for an unknown device and a wrong secret. For the right one 403012 when the device is disabled, and
+    /// 401002 when it has no profile. 503001 when the hub is busy.
+    pub async fn authenticate(
+        &self,
+        device: &DeviceId,
+        password: Option<Vec<u8>>,
+        credential: Credential,
+    ) -> Result<(String, Claim), HubError> {
+        let (context, identity) = (&self.context, Identity::device(device.clone()));
+        context.require_documents("serves plain MQTT")?;
+        if password.is_none() {
+            self.prove(&identity, credential).await?;
+        }
+        let wrong = || {
+            HubError::new(
+                ErrorCode::IotHubUnauthorized,
+                format!("no device named {device} has this password"),
+            )
+        };
+        let refused = |error: HubError| {
+            self.refused(&identity, TroubleKind::ConnectionRefused, &error);
+            error
+        };
+        let partition = context.home(&identity)?;
+        let turn = context.newcomer_turn(partition).await?;
+        let view = match ask::leader(context, partition, ReadLogin(device.clone()), DEADLINE).await
+        {
+            Err(error) if error.code() == ErrorCode::DeviceNotFound => return Err(wrong()),
+            read => read?,
+        };
+        drop(turn);
+        let password = match (password, &view.login) {
+            (None, _) => None,
+            (Some(_), None) => return Err(refused(wrong())),
+            (Some(password), Some(login)) => {
+                let found = context
+                    .node
+                    .passwords
+                    .verify(device, login, password)
+                    .await?;
+                Some(found.ok_or_else(|| refused(wrong()))?)
+            }
+        };
+        if !view.is_enabled {
+            return Err(refused(HubError::new(
+                ErrorCode::DeviceDisabled,
+                format!("{device} is disabled"),
+            )));
+        }
+        let Some(profile) = view.login.and_then(|login| login.profile) else {
+            let reason =
+                format!("{device} has no profile: give it one with `roost device set-profile`");
+            return Err(refused(HubError::new(
+                ErrorCode::IotHubUnauthorizedAccess,
+                reason,
+            )));
+        };
+        Ok((profile.clone(), Claim::Login { profile, password }))
+    }
+}

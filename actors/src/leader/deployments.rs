@@ -1,0 +1,114 @@
+//! The twins of an Edge device's modules, from deployments or from one `modulesContent`.
+
+use roost_model::document::{
+    AppliedConfiguration, ConfigurationStatus, Deployment, InvalidDocument, Layering,
+    ModulesContent,
+};
+use roost_model::{ErrorCode, Generation, Identity, Limits};
+use roost_partition::{DeployModules, JobCommand, PartitionError, Reader, RegistryLimits, TwinRow};
+
+use super::identity_quota::remaining_quota;
+use super::{Leadership, ServeAtLeader};
+use crate::node::jobs::layering;
+use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::gateway::ApplyContent;
+use crate::wire::request::Answer;
+
+/// The deployments that target a twin, the winning one first.
+pub(super) fn matching<'a>(layering: &'a Layering, row: &TwinRow<'_>) -> Vec<&'a Deployment> {
+    let matches = |one: &&Deployment| {
+        row.is_edge_device() && one.condition.as_ref().is_some_and(|it| row.matches(it))
+    };
+    layering.deployments.iter().filter(matches).collect()
+}
+
+/// Whether a deployment has set the modules, or would have if they had room.
+pub(super) fn applies(status: &AppliedConfiguration) -> bool {
+    status.status != ConfigurationStatus::Targeted
+}
+
+/// The command that brings a device's modules to a content, or why they cannot hold it.
+pub(super) fn plan(
+    reader: &Reader,
+    (device, generation): (&Identity, Generation),
+    content: &ModulesContent,
+    limits: &Limits,
+    registry: RegistryLimits,
+) -> Result<Result<DeployModules, InvalidDocument>, PartitionError> {
+    let (mut modules, mut count) = (Vec::new(), reader.modules(&device.device)?.len());
+    let before = count;
+    for module in content.modules() {
+        let identity = Identity::module(device.device.clone(), module.clone());
+        count += usize::from(reader.identity(&identity)?.is_none());
+        match content.patch(module, &reader.twin(&identity)?.view(), limits) {
+            Ok(patch) => modules.push((module.clone(), patch)),
+            Err(unfit) => return Ok(Err(unfit)),
+        }
+    }
+    let most = registry.modules_per_device as usize;
+    if count > most.max(before) {
+        let reason = format!(
+            "{device} would have {count} modules, and limits.max_modules_per_device is {most}"
+        );
+        return Ok(Err(InvalidDocument::Content(reason)));
+    }
+    let (device, limits) = (device.device.clone(), (registry, limits.into()));
+    Ok(Ok(DeployModules {
+        device,
+        generation,
+        modules,
+        limits,
+    }))
+}
+
+impl ServeAtLeader for ApplyContent {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let invalid = |error: InvalidDocument| {
+            Refused::rejected(ErrorCode::ArgumentInvalid, error.to_string())
+        };
+        let (context, reader, device) = (
+            &leadership.context,
+            leadership.reader(),
+            Identity::device(self.device),
+        );
+        let content = ModulesContent::parse(&self.content).map_err(invalid)?;
+        leadership.barrier().await?;
+        let all = layering(&context.meta.borrow().clone(), context.hub.id()).unwrap_or_default();
+        let found = reader.map_twins(std::slice::from_ref(&device), |_, row| {
+            row.map(|row| {
+                (
+                    row.generation(),
+                    row.is_edge_device(),
+                    Deployment::statuses(&matching(&all, row)),
+                )
+            })
+        });
+        let (generation, is_edge, statuses) = found
+            .map_err(damaged)?
+            .pop()
+            .flatten()
+            .ok_or_else(|| not_found(&device))?;
+        if !is_edge {
+            return Err(invalid(InvalidDocument::Content(format!(
+                "{device} is not an Edge device"
+            ))));
+        }
+        if let Some(base) = statuses.into_iter().rfind(applies) {
+            let reason = format!(
+                "the deployment {} sets the modules of {device}: change its target first",
+                base.id
+            );
+            return Err(Refused::rejected(ErrorCode::GenericConflict, reason));
+        }
+        let registry = remaining_quota(leadership).await;
+        let planned = plan(
+            reader,
+            (&device, generation),
+            &content,
+            &context.limits(),
+            registry,
+        );
+        let command = JobCommand::Deploy(planned.map_err(damaged)?.map_err(invalid)?);
+        leadership.propose_batch(command).await.map(drop)
+    }
+}

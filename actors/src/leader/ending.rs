@@ -1,0 +1,112 @@
+//! Ends sessions in the log, and tells their edges.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_model::{DetachReason, NodeId};
+use roost_partition::{Detach, Detached, EndedSession};
+
+use super::Leadership;
+use crate::ask;
+use crate::wire::error::Refused;
+use crate::wire::session::{CloseReason, CloseSession, CloseSessions, EdgeAnswer};
+
+/// Sessions that one entry ends. Applying it takes a few milliseconds.
+pub(super) const BATCH: usize = 512;
+/// How long a session's end may take to reach its edge before the leader goes on without.
+const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
+/// Retries are needed because a session may end before its edge has learned of the grant.
+const CLOSE_TRIES: u32 = 4;
+const CLOSE_RETRY: Duration = Duration::from_millis(60);
+
+impl Leadership {
+    /// Ends at most [`BATCH`] sessions in one entry. Returns how many of them were still current.
+    pub(super) async fn detach_all(
+        &self,
+        sessions: &[EndedSession],
+        why: DetachReason,
+    ) -> Result<usize, Refused> {
+        if sessions.is_empty() {
+            return Ok(0);
+        }
+        let commands = sessions.iter().map(|session| Detach {
+            identity: session.identity.clone(),
+            epoch: session.epoch,
+            why,
+        });
+        let outcomes = self.propose_many(Vec::from_iter(commands)).await?;
+        Ok(outcomes
+            .iter()
+            .filter(|outcome| matches!(outcome, Ok(Detached::Ended { .. })))
+            .count())
+    }
+
+    /// Tells edges that sessions are over. Best effort: the sessions are fenced in the log already, so an unreachable
+    /// edge can do no harm with them, and it is asked for its sessions when it is back.
+    pub(super) async fn close_sessions(&self, sessions: Vec<EndedSession>, reason: CloseReason) {
+        let mut by_edge: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+        for session in sessions
+            .into_iter()
+            .filter(|session| self.context.reaches(session.node))
+        {
+            by_edge.entry(session.node).or_default().push(session);
+        }
+        join_all(
+            by_edge
+                .into_iter()
+                .map(|(edge, sessions)| self.close_at(edge, sessions, reason)),
+        )
+        .await;
+    }
+
+    async fn close_at(&self, edge: NodeId, mut sessions: Vec<EndedSession>, reason: CloseReason) {
+        if sessions.len() > 1 && self.context.has_documents() {
+            let names = sessions
+                .iter()
+                .map(|session| (session.identity.clone(), session.epoch));
+            let request = CloseSessions {
+                partition: self.partition(),
+                sessions: names.collect(),
+                reason,
+            };
+            let known = ask::node(&self.context, edge, request, CLOSE_DEADLINE).await;
+            let mut known = known.unwrap_or_default().into_iter();
+            sessions.retain(|_| known.next() != Some(true));
+        }
+        join_all(
+            sessions
+                .into_iter()
+                .map(|session| self.close_session(session, reason)),
+        )
+        .await;
+    }
+
+    /// As [`Leadership::close_sessions`], for one.
+    pub(super) async fn close_session(&self, session: EndedSession, reason: CloseReason) {
+        let EndedSession {
+            identity,
+            epoch,
+            node: edge,
+            ..
+        } = session;
+        let request = CloseSession {
+            identity,
+            epoch,
+            reason,
+        };
+        for attempt in (0..CLOSE_TRIES).take_while(|_| self.context.reaches(edge)) {
+            if attempt > 0 {
+                tokio::time::sleep(CLOSE_RETRY * attempt).await;
+            }
+            match ask::node(&self.context, edge, request.clone(), CLOSE_DEADLINE).await {
+                Ok(EdgeAnswer::Accepted) => return,
+                Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) => {}
+                Err(_) => {
+                    let identity = &request.identity;
+                    return tracing::warn!(%edge, %identity, "an edge did not hear that a session ended");
+                }
+            }
+        }
+    }
+}

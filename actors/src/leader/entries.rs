@@ -1,0 +1,58 @@
+//! Key-value entries and histories at their leader.
+
+use super::{Leadership, ServeAtLeader};
+use crate::node::offload;
+use crate::wire::entries::{CountEntries, ListEntries, ReadEntries, ReadHistory, WriteEntries};
+use crate::wire::error::{damaged, not_found};
+use crate::wire::request::Answer;
+
+impl ServeAtLeader for ReadEntries {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let (reader, count) = (leadership.reader().clone(), self.0.len());
+        let read = move || {
+            self.0
+                .iter()
+                .map(|key| reader.entry(key).map_err(damaged))
+                .collect()
+        };
+        offload::run(count, read).await?
+    }
+}
+
+impl ServeAtLeader for ListEntries {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let Self {
+            prefix,
+            after,
+            most,
+        } = self;
+        leadership
+            .read(move |reader| reader.entries(&prefix, after.as_deref(), most as usize))
+            .await
+    }
+}
+
+impl ServeAtLeader for CountEntries {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership
+            .read(move |reader| reader.count_entries(&self.0))
+            .await
+    }
+}
+
+impl ServeAtLeader for WriteEntries {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.propose(self.0).await
+    }
+}
+
+impl ServeAtLeader for ReadHistory {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let connections = leadership.reader().connections(&self.0).map_err(damaged)?;
+        connections.ok_or_else(|| not_found(&self.0))
+    }
+}

@@ -1,0 +1,294 @@
+//! Gateways at a leader: identities that one connects, their revocation, and the index of children.
+//!
+//! A gateway and the devices below it live in different partitions. So a session is checked again after its entry, and a
+//! change of a gateway has every leader revalidate its sessions before it is acknowledged: either finds the other.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use roost_model::identity::EDGE_HUB;
+use roost_model::kv::Key;
+use roost_model::{
+    AuthKind, AuthMethod, Authentication, ConnectionEpoch, DeviceId, EdgeScope, ErrorCode,
+    GatewayGrant, GatewayProof, Grant, Identity, IdentityRecord, PartitionId, Timestamp,
+};
+use roost_partition::EntryCommand;
+
+use super::registry::identity_view;
+use super::revocation::revoke_sessions;
+use super::{Leadership, ServeAtLeader};
+use crate::ask;
+use crate::ask::gateway::{Gateways, not_below};
+use crate::node::auth::{self, Proof};
+use crate::wire::credential::Credential;
+use crate::wire::error::{Refused, damaged};
+use crate::wire::gateway::{
+    CountChildren, GatewayView, ListChildren, ReadGateway, RevalidateChildren,
+};
+use crate::wire::request::Answer;
+
+const DEADLINE: Duration = Duration::from_secs(5);
+/// All sessions behind gateways are revalidated this often, in case a leader died between a change and its revocation.
+const REVALIDATION_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Checks the token of a gateway's `$edgeHub`, and that the identity is below that gateway.
+pub(super) async fn verify_token(
+    leadership: &Leadership,
+    identity: &Identity,
+    gateway: DeviceId,
+    credential: &Credential,
+) -> Result<Proof, Refused> {
+    let (mut gateways, now) = (Gateways::new(&leadership.context), leadership.now());
+    let Some(GatewayView {
+        device,
+        hub: Some(hub),
+        ..
+    }) = gateways.get(&gateway).await?
+    else {
+        return Err(not_below(identity, &gateway).into());
+    };
+    let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
+    let device_keys = match &device.authentication {
+        Authentication::Sas(keys) => Some(keys),
+        _ => None,
+    };
+    let trust = leadership.context.trust.of(&settings);
+    let own = auth::verify_device(&settings, &trust, hub, device_keys, credential, now)
+        .map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))?;
+    let proof = GatewayProof::Key(own.key.ok_or_else(|| not_below(identity, &gateway))?);
+    let scopes = gateways
+        .scopes_up_to(&device_of(leadership, identity)?, &gateway)
+        .await?;
+    Ok(vouched(
+        identity,
+        GatewayGrant {
+            gateway,
+            scopes,
+            proof,
+        },
+        own.expires_at,
+    ))
+}
+
+/// Checks that a device is a direct child of a gateway that has this plain MQTT session.
+pub(super) async fn verify_child(
+    leadership: &Leadership,
+    child: &IdentityRecord,
+    gateway: &DeviceId,
+    session: ConnectionEpoch,
+) -> Result<Proof, Refused> {
+    let grant = GatewayGrant {
+        gateway: gateway.clone(),
+        scopes: child.parent_scopes.clone(),
+        proof: GatewayProof::Session(session),
+    };
+    let is_parent = matches!(&grant.scopes[..], [scope] if is_scope_of(scope, gateway));
+    if !is_parent || !Gateways::new(&leadership.context).uphold(&grant).await? {
+        return Err(not_below(&child.identity, gateway).into());
+    }
+    Ok(vouched(&child.identity, grant, Proof::NO_EXPIRY))
+}
+
+fn vouched(identity: &Identity, grant: GatewayGrant, expires_at: Timestamp) -> Proof {
+    Proof {
+        method: AuthMethod::new(auth::own_scope(identity), AuthKind::Sas),
+        grant: Grant::Gateway(Box::new(grant)),
+        key: None,
+        expires_at,
+    }
+}
+
+fn device_of(leadership: &Leadership, identity: &Identity) -> Result<IdentityRecord, Refused> {
+    leadership.registered(&Identity::device(identity.device.clone()))
+}
+
+fn is_scope_of(scope: &str, device: &DeviceId) -> bool {
+    EdgeScope::parse(scope).is_ok_and(|scope| scope.device == *device)
+}
+
+/// Whether a gateway may still act for an identity.
+pub(super) async fn upholds(
+    leadership: &Leadership,
+    identity: &Identity,
+    grant: &GatewayGrant,
+) -> Result<bool, Refused> {
+    let device = device_of(leadership, identity)?;
+    let is_below =
+        grant.gateway == identity.device || device.parent_scopes.first() == grant.scopes.first();
+    Ok(is_below && Gateways::new(&leadership.context).uphold(grant).await?)
+}
+
+/// The Edge devices that a change of these identities may revoke. Call it before the change, and [`revoke_below`] after.
+pub(super) fn gateways_among<'a>(
+    leadership: &Leadership,
+    identities: impl IntoIterator<Item = &'a Identity>,
+) -> Result<Vec<DeviceId>, Refused> {
+    let mut gateways = Vec::new();
+    if leadership.context.has_documents() {
+        for Identity { device, module } in identities {
+            let may_sign = module
+                .as_ref()
+                .is_none_or(|module| module.as_str() == EDGE_HUB);
+            let is_edge = |record: IdentityRecord| record.iot_edge;
+            if may_sign
+                && leadership
+                    .identity(&Identity::device(device.clone()))?
+                    .is_some_and(is_edge)
+            {
+                gateways.push(device.clone());
+            }
+        }
+    }
+    Ok(gateways)
+}
+
+/// Has every leader end the sessions that these changed gateways no longer vouch for.
+pub(super) async fn revoke_below(
+    leadership: &Leadership,
+    gateways: Vec<DeviceId>,
+) -> Result<(), Refused> {
+    let context = &leadership.context;
+    let partitions = (0..context.partition_count()).filter(|_| !gateways.is_empty());
+    let ask = |id| {
+        ask::leader(
+            context,
+            PartitionId(id),
+            RevalidateChildren(gateways.clone()),
+            DEADLINE,
+        )
+    };
+    // The change itself is in the log: to do it again would not be the same.
+    try_join_all(Vec::from_iter(partitions.map(ask)))
+        .await
+        .map(drop)
+        .map_err(|_| Refused::Unknown)
+}
+
+/// Duty: revalidates all sessions that gateways have opened.
+pub(super) async fn revalidate_children(leadership: Leadership) {
+    loop {
+        tokio::time::sleep(REVALIDATION_INTERVAL).await;
+        if let Err(refused) = revalidate(&leadership, |_| true).await {
+            tracing::debug!(?refused, "sessions behind gateways were not revalidated");
+        }
+    }
+}
+
+async fn revalidate(
+    leadership: &Leadership,
+    is_wanted: impl Fn(&GatewayGrant) -> bool,
+) -> Result<(), Refused> {
+    let grants = leadership.read(|reader| {
+        let mut grants = BTreeSet::new();
+        reader.session_names_where(|session| {
+            match &session.grant {
+                Grant::Gateway(grant) if !grants.contains(grant) => {
+                    drop(grants.insert(grant.clone()))
+                }
+                _ => {}
+            }
+            false
+        })?;
+        Ok(grants)
+    });
+    let (mut gateways, mut revoked) = (Gateways::new(&leadership.context), BTreeSet::new());
+    for grant in grants.await? {
+        if is_wanted(&grant) && !gateways.uphold(&grant).await? {
+            revoked.insert(grant);
+        }
+    }
+    if revoked.is_empty() {
+        return Ok(());
+    }
+    let sessions = leadership.read(move |reader| {
+        reader.session_names_where(
+            |session| matches!(&session.grant, Grant::Gateway(grant) if revoked.contains(grant)),
+        )
+    });
+    revoke_sessions(leadership, &sessions.await?).await
+}
+
+impl ServeAtLeader for RevalidateChildren {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let changed = BTreeSet::from_iter(self.0);
+        let is_changed = |scope: &String| {
+            EdgeScope::parse(scope).is_ok_and(|scope| changed.contains(&scope.device))
+        };
+        leadership.barrier().await?;
+        revalidate(leadership, |grant| grant.scopes.iter().any(is_changed)).await
+    }
+}
+
+impl ServeAtLeader for ReadGateway {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let (reader, found) = (
+            leadership.reader(),
+            leadership.identity(&Identity::device(self.0.clone()))?,
+        );
+        let Some(device) = found.filter(|device| device.iot_edge && device.is_enabled()) else {
+            return Ok(None);
+        };
+        let modules = reader.modules(&self.0).map_err(damaged)?;
+        let sessions = modules
+            .iter()
+            .chain([&device])
+            .filter_map(|record| reader.session(&record.identity));
+        let sessions = sessions.map(|session| session.epoch).collect();
+        let is_hub = |module: &IdentityRecord| {
+            module
+                .identity
+                .module
+                .as_ref()
+                .is_some_and(|id| id.as_str() == EDGE_HUB)
+        };
+        Ok(Some(GatewayView {
+            device,
+            hub: modules.into_iter().find(is_hub),
+            sessions,
+        }))
+    }
+}
+
+/// Builds the index of children when it is first asked for, and passes the read barrier.
+async fn await_child_index(leadership: &Leadership) -> Result<(), Refused> {
+    while !leadership.reader().has_child_index().map_err(damaged)? {
+        leadership.propose(EntryCommand::IndexChildren).await?;
+    }
+    leadership.barrier().await
+}
+
+impl ServeAtLeader for ListChildren {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        await_child_index(leadership).await?;
+        let views = leadership.read(move |reader| {
+            let (prefix, mut views) = (Key::of_child(&self.scope, None), Vec::new());
+            let after = self
+                .after
+                .map(|child| Key::of_child(&self.scope, Some(&child)).bytes);
+            for entry in reader.entries(&prefix, after.as_deref(), self.most as usize)? {
+                if let Ok(child) =
+                    String::from_utf8_lossy(&entry.key.bytes[prefix.bytes.len()..]).parse()
+                {
+                    views.extend(
+                        reader
+                            .identity(&child)?
+                            .map(|record| identity_view(reader, record)),
+                    );
+                }
+            }
+            Ok(views)
+        });
+        views.await?.into_iter().collect()
+    }
+}
+
+impl ServeAtLeader for CountChildren {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        await_child_index(leadership).await?;
+        leadership
+            .read(move |reader| reader.count_entries(&Key::of_child(&self.0, None)))
+            .await
+    }
+}

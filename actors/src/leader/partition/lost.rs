@@ -1,0 +1,110 @@
+//! Ends the sessions that no edge holds any more.
+//!
+//! A session is lost when its edge says so, or is out of reach. An edge that is only slow is asked again.
+
+use std::time::Duration;
+
+use roost_model::NodeId;
+use roost_model::feed::{Category, Operation, Severity};
+use roost_partition::{DetachReason, EndedSession};
+use tokio::time::{Instant, sleep};
+
+use crate::ask;
+use crate::leader::Leadership;
+use crate::leader::ending::BATCH;
+use crate::node::metrics;
+use crate::wire::session::{CheckSessionsHeld, CloseReason};
+
+const ASK_DEADLINE: Duration = Duration::from_secs(2);
+const RETRY: Duration = Duration::from_secs(1);
+/// Cleaning up has the lowest rank: after each entry it rests so many times as long as that took, up to [`RETRY`].
+const REST: u32 = 3;
+
+/// Detaches those of an edge's sessions that it does not hold. Runs until that is done, or the term ends.
+pub(super) async fn detach_if_lost(
+    leadership: Leadership,
+    edge: NodeId,
+    sessions: Vec<EndedSession>,
+) {
+    let mut count = 0;
+    for batch in sessions.chunks(BATCH) {
+        let begun = Instant::now();
+        count += loop {
+            match detach_batch(&leadership, edge, batch).await {
+                Some(count) => break count,
+                None => sleep(RETRY).await,
+            }
+        };
+        if batch.len() == BATCH {
+            sleep((REST * begun.elapsed()).min(RETRY)).await;
+        }
+    }
+    if count > 0 {
+        let partition = leadership.partition();
+        tracing::info!(%partition, %edge, count, "sessions were not confirmed in time and are detached");
+    }
+}
+
+/// `None` when the edge did not answer, or the entry was not committed.
+async fn detach_batch(
+    leadership: &Leadership,
+    edge: NodeId,
+    batch: &[EndedSession],
+) -> Option<usize> {
+    let (context, was_reachable) = (&leadership.context, leadership.context.reaches(edge));
+    let lost = match was_reachable {
+        true => not_held(leadership, edge, batch).await?,
+        false => current(leadership, batch),
+    };
+    let count = leadership
+        .detach_all(&lost, DetachReason::GraceExpired)
+        .await
+        .ok()?;
+    metrics::sessions_lost(&context.hub, count);
+    for session in &lost {
+        let operation =
+            Operation::new(Category::Connections, "deviceDisconnect").of(&session.identity);
+        context.record(operation.because(
+            Severity::Warning,
+            &format!("node {edge} no longer holds the connection"),
+        ));
+    }
+    // An edge that has come back meanwhile must not believe that the hub still has its sessions.
+    if !was_reachable {
+        leadership
+            .close_sessions(lost, CloseReason::Unreachable)
+            .await;
+    }
+    Some(count)
+}
+
+fn current(leadership: &Leadership, sessions: &[EndedSession]) -> Vec<EndedSession> {
+    let reader = leadership.reader();
+    let is_current =
+        |session: &&EndedSession| reader.session_epoch(&session.identity) == Some(session.epoch);
+    sessions.iter().filter(is_current).cloned().collect()
+}
+
+/// The current ones of these sessions that their edge does not hold; `None` without an answer.
+pub(super) async fn not_held(
+    leadership: &Leadership,
+    edge: NodeId,
+    sessions: &[EndedSession],
+) -> Option<Vec<EndedSession>> {
+    let mut sessions = current(leadership, sessions);
+    if !sessions.is_empty() {
+        let names = sessions
+            .iter()
+            .map(|session| (session.identity.clone(), session.epoch));
+        let request = CheckSessionsHeld {
+            partition: leadership.partition(),
+            sessions: names.collect(),
+        };
+        let mut held = ask::node(&leadership.context, edge, request, ASK_DEADLINE)
+            .await
+            .ok()?
+            .into_iter();
+        sessions.retain(|_| held.next() != Some(true));
+    }
+    Some(sessions)
+}

@@ -1,0 +1,165 @@
+//! This node's part of a hub's feed of operations: the newest records, in memory.
+//!
+//! Each category and level has a budget for each second, so that a stranger's refusals cost little and leave room for
+//! the rest. What is over the budget is counted in the next record.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_model::feed::{Category, FeedPage, FeedPosition, Operation, Severity};
+use tokio::sync::Notify;
+
+use super::{Context, ServeAtNode};
+use crate::wire::feed::ReadFeed;
+use crate::wire::reply::ReplyPort;
+
+const KEPT_RECORDS: usize = 10_000;
+const PAGE_RECORDS: usize = 1000;
+/// The budgets of one category in one second.
+const INFORMATION_PER_SECOND: u32 = 1000;
+const TROUBLE_PER_SECOND: u32 = 200;
+
+#[derive(Debug, Default)]
+pub(crate) struct Feed {
+    records: Mutex<Records>,
+    appended: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Records {
+    kept: VecDeque<Operation>,
+    /// The number of the newest.
+    last: u64,
+    budgets: HashMap<(Category, Severity), Budget>,
+}
+
+#[derive(Debug, Default)]
+struct Budget {
+    second: u64,
+    used: u32,
+    suppressed: u64,
+}
+
+impl Records {
+    fn push(&mut self, mut operation: Operation) {
+        let budget = self
+            .budgets
+            .entry((operation.category, operation.level))
+            .or_default();
+        if budget.second != operation.time.as_secs() {
+            (budget.second, budget.used) = (operation.time.as_secs(), 0);
+        }
+        let most = match operation.level {
+            Severity::Information => INFORMATION_PER_SECOND,
+            _ => TROUBLE_PER_SECOND,
+        };
+        if budget.used >= most {
+            budget.suppressed += 1;
+            return;
+        }
+        budget.used += 1;
+        operation.suppressed += std::mem::take(&mut budget.suppressed);
+        if self.kept.len() >= KEPT_RECORDS {
+            self.kept.pop_front();
+        }
+        self.kept.push_back(operation);
+        self.last += 1;
+    }
+
+    fn page(&self, incarnation: u64, after: FeedPosition) -> FeedPage {
+        let read = match after {
+            FeedPosition::END => self.last,
+            _ if after.incarnation == incarnation => after.sequence.min(self.last),
+            _ => 0,
+        };
+        let dropped = self.last - self.kept.len() as u64;
+        let unread = self.kept.range(read.saturating_sub(dropped) as usize..);
+        let operations = Vec::from_iter(unread.take(PAGE_RECORDS).cloned());
+        let sequence = read.max(dropped) + operations.len() as u64;
+        FeedPage {
+            operations,
+            next: FeedPosition {
+                incarnation,
+                sequence,
+            },
+            missed: dropped.saturating_sub(read),
+        }
+    }
+}
+
+impl Context {
+    /// Adds an operation to the feed, with this node and its time.
+    pub(crate) fn record(&self, mut operation: Operation) {
+        (operation.time, operation.node) = (self.cluster.clock().now(), self.cluster.me().get());
+        self.feed.records.lock().push(operation);
+        self.feed.appended.notify_waiters();
+    }
+}
+
+impl ServeAtNode for ReadFeed {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let context = Arc::clone(context);
+        context.runtime.clone().spawn(async move {
+            let (feed, incarnation) = (&context.feed, context.cluster.incarnation().get());
+            let appended = feed.appended.notified();
+            let page = feed.records.lock().page(incarnation, self.after);
+            if !page.operations.is_empty() || self.after == FeedPosition::END {
+                return reply.send(page);
+            }
+            let _ =
+                tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), appended).await;
+            let page = feed.records.lock().page(incarnation, self.after);
+            reply.send(page);
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::{ErrorCode, Timestamp};
+
+    use super::*;
+
+    fn at(second: u64, mut operation: Operation) -> Operation {
+        operation.time = Timestamp::from_secs(second);
+        operation
+    }
+
+    fn connect() -> Operation {
+        Operation::new(Category::Connections, "deviceConnect")
+    }
+
+    #[test]
+    fn a_flood_of_refusals_is_counted_and_leaves_room_for_others() {
+        let mut records = Records::default();
+        let refusal = connect().failed(ErrorCode::IotHubUnauthorized, "wrong key");
+        (0..5000).for_each(|_| records.push(at(1, refusal.clone())));
+        records.push(at(1, connect()));
+        records.push(at(2, refusal));
+        let page = records.page(1, FeedPosition::default());
+        assert_eq!(page.operations.len(), TROUBLE_PER_SECOND as usize + 2);
+        let suppressed = page.operations.last().unwrap().suppressed;
+        assert_eq!(suppressed, 5000 - u64::from(TROUBLE_PER_SECOND));
+    }
+
+    #[test]
+    fn a_reader_that_fell_behind_is_told_how_many_it_missed() {
+        let mut records = Records::default();
+        (0..KEPT_RECORDS as u64 + 10).for_each(|second| records.push(at(second, connect())));
+        let page = records.page(
+            1,
+            FeedPosition {
+                incarnation: 1,
+                sequence: 3,
+            },
+        );
+        assert_eq!(
+            (page.missed, page.next.sequence),
+            (7, 10 + PAGE_RECORDS as u64)
+        );
+        assert_eq!(records.page(1, page.next).missed, 0);
+        assert_eq!(records.page(1, FeedPosition::END).operations, []);
+    }
+}

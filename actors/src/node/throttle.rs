@@ -1,0 +1,315 @@
+//! A hub's rate limits and quotas at this node.
+//!
+//! A device's limit is exact where its requests meet. A hub's limit is a [bucket](bucket) at each node, whose rate is that
+//! node's share: four times a second the nodes tell each other their demand, and each works out the same shares.
+
+pub(crate) mod bucket;
+pub(crate) mod shares;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use metrics::{Unit, counter, describe_counter, describe_gauge};
+use parking_lot::Mutex;
+use roost_model::feed::{Category, Operation};
+use roost_model::throttle::OperationClass;
+use roost_model::{ErrorCode, Identity};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Context;
+use super::metrics::Population;
+use crate::wire::error::HubError;
+use bucket::{Bucket, DeviceRate, Limit};
+use shares::Usage;
+
+const CLASSES: usize = OperationClass::ALL.len();
+const DEVICE_TELEMETRY: &str = "device_telemetry_per_second";
+const DEVICE_TWINS: &str = "device_twins_per_second";
+const CONNECTIONS: &str = "max_connections";
+const DAILY_MESSAGES: &str = "daily_messages";
+/// Rates change with each round, so a waiting caller looks again at least this often.
+const LONGEST_SLEEP: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(crate) struct Throttle {
+    /// Whether the hub has any limit. Without one, nothing else is looked at.
+    is_on: AtomicBool,
+    state: Mutex<State>,
+    /// Callers that wait for a token, first come, first served.
+    queues: [(tokio::sync::Mutex<()>, Population); CLASSES],
+    started_at: Instant,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    buckets: [Option<Bucket>; CLASSES],
+    device_telemetry: Option<Limit>,
+    device_twins: Option<Limit>,
+    connections: Option<Limit>,
+    daily_messages: Option<Limit>,
+    usage: Usage,
+}
+
+/// Operations that want to pass.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Demand<'a> {
+    pub(crate) class: OperationClass,
+    pub(crate) count: u32,
+    pub(crate) identity: Option<&'a Identity>,
+    /// For telemetry and twins of a device.
+    pub(crate) device: Option<&'a DeviceRate>,
+}
+
+/// The limit that operations are above.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Throttled {
+    /// Its name in the section `throttle`.
+    setting: &'static str,
+    limit: u64,
+}
+
+impl Default for Throttle {
+    fn default() -> Self {
+        Throttle {
+            is_on: AtomicBool::new(false),
+            state: Mutex::default(),
+            queues: Default::default(),
+            started_at: Instant::now(),
+        }
+    }
+}
+
+impl Context {
+    pub(crate) fn is_throttling(&self) -> bool {
+        self.throttle.is_on.load(Ordering::Relaxed)
+    }
+
+    /// Lets operations pass now, or refuses them.
+    pub(crate) fn try_throttle(&self, demand: Demand<'_>) -> Result<(), Throttled> {
+        if !self.is_throttling() {
+            return Ok(());
+        }
+        self.check_quota(&demand)?;
+        if let Err((setting, limit, _)) = self.take_of_device(&demand) {
+            self.exceeded(&demand, setting, limit)?;
+        }
+        if let Err(limit) = self.take_first(&demand) {
+            self.exceeded(&demand, demand.class.setting(), limit)?;
+        }
+        self.count_messages(&demand);
+        Ok(())
+    }
+
+    /// Lets operations pass as soon as the rates allow, and refuses them after `patience`.
+    pub(crate) async fn throttle(
+        &self,
+        demand: Demand<'_>,
+        patience: Duration,
+    ) -> Result<(), Throttled> {
+        if !self.is_throttling() {
+            return Ok(());
+        }
+        self.check_quota(&demand)?;
+        if let Err((setting, limit, mut wait)) = self.take_of_device(&demand)
+            && self.exceeded(&demand, setting, limit).is_err()
+        {
+            while !wait.is_zero() {
+                sleep(wait).await;
+                wait = self
+                    .take_of_device(&demand)
+                    .err()
+                    .map_or(Duration::ZERO, |(.., wait)| wait);
+            }
+        }
+        if let Err(limit) = self.take_first(&demand)
+            && let Err(throttled) = self.exceeded(&demand, demand.class.setting(), limit)
+        {
+            timeout(patience, self.wait_for_token(&demand))
+                .await
+                .map_err(|_| throttled)?;
+        }
+        self.count_messages(&demand);
+        Ok(())
+    }
+
+    /// Gives back the token of a connection that was refused, so that strangers use up nothing.
+    pub(crate) fn refund_connect(&self) {
+        if self.is_throttling()
+            && let Some(bucket) =
+                &mut self.throttle.state.lock().buckets[OperationClass::Connect as usize]
+        {
+            bucket.tokens += 1.0;
+        }
+    }
+
+    fn check_quota(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
+        let state = self.throttle.state.lock();
+        let (setting, limit, used) = match (demand.class, state.connections, state.daily_messages) {
+            (OperationClass::Connect, Some(limit), _) => (
+                CONNECTIONS,
+                limit,
+                state.usage.connections_elsewhere() + self.sessions.len() as u64,
+            ),
+            (OperationClass::Telemetry, _, Some(limit)) => {
+                (DAILY_MESSAGES, limit, state.usage.messages())
+            }
+            _ => return Ok(()),
+        };
+        drop(state);
+        match used < limit.value {
+            true => Ok(()),
+            false => self.exceeded(demand, setting, limit),
+        }
+    }
+
+    fn count_messages(&self, demand: &Demand<'_>) {
+        if demand.class == OperationClass::Telemetry {
+            self.throttle.state.lock().usage.own_messages += u64::from(demand.count);
+        }
+    }
+
+    fn take_of_device(&self, demand: &Demand<'_>) -> Result<(), (&'static str, Limit, Duration)> {
+        let (setting, limit) = match demand.class {
+            OperationClass::Telemetry => (
+                DEVICE_TELEMETRY,
+                self.throttle.state.lock().device_telemetry,
+            ),
+            _ => (DEVICE_TWINS, self.throttle.state.lock().device_twins),
+        };
+        let Some((rate, limit)) = demand.device.zip(limit) else {
+            return Ok(());
+        };
+        let taken = rate.take(
+            demand.count,
+            limit.value,
+            self.throttle.started_at.elapsed(),
+        );
+        taken.map_err(|wait| (setting, limit, wait))
+    }
+
+    /// Counts the demand, and takes its tokens unless others wait for them.
+    fn take_first(&self, demand: &Demand<'_>) -> Result<(), Limit> {
+        let class = demand.class as usize;
+        let Some(bucket) = &mut self.throttle.state.lock().buckets[class] else {
+            return Ok(());
+        };
+        bucket.ask(demand.count);
+        let is_taken =
+            self.throttle.queues[class].1.count() == 0 && bucket.take(demand.count, Instant::now());
+        is_taken.then_some(()).ok_or(bucket.limit)
+    }
+
+    async fn wait_for_token(&self, demand: &Demand<'_>) {
+        let class = demand.class as usize;
+        let (queue, waiters) = &self.throttle.queues[class];
+        let (_waiting, _first) = (waiters.join(), queue.lock().await);
+        let shortfall = || {
+            let mut state = self.throttle.state.lock();
+            let bucket = state.buckets[class]
+                .as_mut()
+                .filter(|bucket| bucket.limit.is_enforced)?;
+            (!bucket.take(demand.count, Instant::now())).then(|| bucket.shortfall())
+        };
+        while let Some(seconds) = shortfall() {
+            sleep(Duration::from_secs_f64(
+                seconds.min(LONGEST_SLEEP.as_secs_f64()),
+            ))
+            .await;
+        }
+    }
+
+    /// Counts operations above a limit, and fails if that is enforced.
+    fn exceeded(
+        &self,
+        demand: &Demand<'_>,
+        setting: &'static str,
+        limit: Limit,
+    ) -> Result<(), Throttled> {
+        let mode = if limit.is_enforced {
+            "enforce"
+        } else {
+            "count"
+        };
+        counter!("roost_throttled_total", "hub" => self.hub.label(), "limit" => setting, "mode" => mode)
+            .increment(demand.count.into());
+        let throttled = Throttled {
+            setting,
+            limit: limit.value,
+        };
+        let error = HubError::from(throttled);
+        let operation = Operation::new(category(demand), "throttle");
+        let operation = operation
+            .failed(error.code(), &error.to_string())
+            .with("mode", mode);
+        self.record(demand.identity.into_iter().fold(operation, Operation::of));
+        if limit.is_enforced {
+            Err(throttled)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn category(demand: &Demand<'_>) -> Category {
+    match demand.class {
+        OperationClass::Telemetry => Category::DeviceTelemetry,
+        OperationClass::Connect => Category::Connections,
+        OperationClass::Twin if demand.device.is_some() => Category::D2CTwinOperations,
+        OperationClass::Twin => Category::C2DTwinOperations,
+        OperationClass::Method => Category::DirectMethods,
+        OperationClass::Registry => Category::DeviceIdentityOperations,
+        OperationClass::Query => Category::TwinQueries,
+        OperationClass::Message => Category::C2DCommands,
+        OperationClass::Job => Category::JobsOperations,
+    }
+}
+
+impl From<Throttled> for HubError {
+    fn from(Throttled { setting, limit }: Throttled) -> HubError {
+        let (code, who, advice) = match setting {
+            DEVICE_TELEMETRY | DEVICE_TWINS => (
+                ErrorCode::DeviceThrottlingLimitExceeded,
+                "device",
+                "slow down",
+            ),
+            DAILY_MESSAGES => (
+                ErrorCode::IotHubQuotaExceeded,
+                "hub",
+                "the quota begins anew at 00:00 UTC",
+            ),
+            _ => (ErrorCode::ThrottlingException, "hub", "try again later"),
+        };
+        HubError::new(
+            code,
+            format!("the {who} has reached throttle.{setting}, which is {limit}: {advice}"),
+        )
+    }
+}
+
+pub(super) fn describe_metrics() {
+    describe_counter!(
+        "roost_throttled_total",
+        Unit::Count,
+        "operations above a limit of the section throttle, by limit and mode; enforced ones wait or are refused"
+    );
+    describe_gauge!(
+        "roost_throttle_share",
+        Unit::CountPerSecond,
+        "this node's share of a hub's rate limit, by limit"
+    );
+    describe_gauge!(
+        "roost_throttle_demand",
+        Unit::CountPerSecond,
+        "operations that were asked of this node in the last second, by limit"
+    );
+    describe_gauge!(
+        "roost_throttle_tokens",
+        Unit::Count,
+        "tokens in this node's bucket, by limit"
+    );
+    describe_gauge!(
+        "roost_throttle_daily_messages",
+        Unit::Count,
+        "the hub's messages since 00:00 UTC at all nodes, while it has a limit"
+    );
+}

@@ -1,0 +1,156 @@
+//! The limits from the hub's settings, and what this node knows of the others' use of them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use metrics::gauge;
+use roost_model::document::{Ceilings, ThrottleMode, ThrottleSettings};
+use roost_model::throttle::OperationClass;
+use roost_model::{Incarnation, NodeId};
+use tokio::time::Instant;
+
+use super::bucket::{Bucket, Limit, ROUNDS};
+use super::{CLASSES, CONNECTIONS, DAILY_MESSAGES, DEVICE_TELEMETRY, DEVICE_TWINS};
+use crate::node::{Context, ServeAtNode};
+use crate::wire::reply::ReplyPort;
+use crate::wire::throttle::ReportDemand;
+
+/// The time between two reports of a node.
+pub(crate) const ROUND: Duration = Duration::from_millis(1000 / ROUNDS as u64);
+/// A node that has not reported for this long has no share.
+const SILENCE: Duration = Duration::from_secs(1);
+const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
+
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    reports: BTreeMap<NodeId, (Instant, ReportDemand)>,
+    day: u64,
+    pub(super) own_messages: u64,
+    /// The day's messages at other nodes, and at earlier starts of this one.
+    other_messages: BTreeMap<(NodeId, Incarnation), u64>,
+}
+
+impl Usage {
+    pub(super) fn connections_elsewhere(&self) -> u64 {
+        self.reports
+            .values()
+            .map(|(_, report)| report.connections)
+            .sum()
+    }
+
+    pub(super) fn messages(&self) -> u64 {
+        self.own_messages + self.other_messages.values().sum::<u64>()
+    }
+}
+
+impl Context {
+    /// Takes the limits from the hub's settings and ceilings. Returns whether there is any.
+    pub(crate) fn configure_throttle(&self) -> bool {
+        let (settings, ceilings) = (self.stored::<ThrottleSettings>(), self.stored::<Ceilings>());
+        let (values, nodes) = (serde_json::json!(settings), self.nodes().len());
+        let mut is_on = false;
+        let mut limit = |setting: &str| {
+            let own = values[setting].as_u64().filter(|value| *value > 0);
+            let ceiling = ceilings.get(&format!("throttle.{setting}"));
+            let enforced = own.filter(|_| settings.mode == ThrottleMode::Enforce);
+            let enforced = enforced.into_iter().chain(ceiling).min();
+            let limit = enforced.or(own).map(|value| Limit {
+                value,
+                is_enforced: enforced.is_some(),
+            });
+            is_on |= limit.is_some();
+            limit
+        };
+        let mut state = self.throttle.state.lock();
+        for (class, bucket) in OperationClass::ALL.into_iter().zip(&mut state.buckets) {
+            let limit = limit(class.setting());
+            if limit != bucket.as_ref().map(|bucket| bucket.limit) {
+                *bucket = limit.map(|limit| Bucket::new(limit, nodes, Instant::now()));
+                self.publish_bucket(class, bucket.as_ref(), 0);
+            }
+        }
+        (state.device_telemetry, state.device_twins) =
+            (limit(DEVICE_TELEMETRY), limit(DEVICE_TWINS));
+        (state.connections, state.daily_messages) = (limit(CONNECTIONS), limit(DAILY_MESSAGES));
+        self.throttle.is_on.store(is_on, Ordering::Relaxed);
+        is_on
+    }
+
+    /// Takes new shares, and returns this node's report for the others.
+    pub(crate) fn end_throttle_round(&self) -> ReportDemand {
+        let (me, now, nodes) = (self.cluster.me(), Instant::now(), self.nodes().len());
+        let day = self.cluster.clock().now().as_secs() / SECONDS_PER_DAY;
+        let state = &mut *self.throttle.state.lock();
+        let usage = &mut state.usage;
+        usage
+            .reports
+            .retain(|node, (at, _)| now < *at + SILENCE && self.reaches(*node));
+        if usage.day != day {
+            // What was counted before the first round belongs to this day.
+            usage.own_messages *= u64::from(usage.day == 0);
+            (usage.day, usage.other_messages) = (day, BTreeMap::new());
+        }
+        let mut demand = [0; CLASSES];
+        for (class, bucket) in OperationClass::ALL.into_iter().zip(&mut state.buckets) {
+            let (Some(bucket), index) = (bucket, class as usize) else {
+                continue;
+            };
+            let others = usage
+                .reports
+                .values()
+                .map(|(_, report)| f64::from(report.demand[index]));
+            let mut others = Vec::from_iter(others);
+            if others.is_empty() {
+                // A node that hears nobody keeps an even share.
+                others.resize(
+                    nodes.saturating_sub(1),
+                    bucket.limit.value as f64 / nodes as f64,
+                );
+            }
+            demand[index] =
+                bucket.end_round(&others, self.throttle.queues[index].1.count() > 0, now);
+            self.publish_bucket(class, Some(bucket), demand[index]);
+        }
+        gauge!("roost_throttle_daily_messages", "hub" => self.hub.label())
+            .set(usage.messages() as f64);
+        let mut messages = Vec::from_iter(usage.other_messages.clone());
+        messages.push(((me, self.cluster.incarnation()), usage.own_messages));
+        let connections = self.sessions.len() as u64;
+        ReportDemand {
+            node: me,
+            demand,
+            connections,
+            day,
+            messages,
+        }
+    }
+
+    fn publish_bucket(&self, class: OperationClass, bucket: Option<&Bucket>, demand: u32) {
+        let labels = [
+            ("hub", self.hub.label()),
+            ("limit", class.setting().to_owned()),
+        ];
+        gauge!("roost_throttle_share", &labels).set(bucket.map_or(0.0, |bucket| bucket.rate));
+        gauge!("roost_throttle_tokens", &labels).set(bucket.map_or(0.0, |bucket| bucket.tokens));
+        gauge!("roost_throttle_demand", &labels).set(demand);
+    }
+}
+
+impl ServeAtNode for ReportDemand {
+    fn serve(mut self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let me = (context.cluster.me(), context.cluster.incarnation());
+        let mut state = context.throttle.state.lock();
+        let usage = &mut state.usage;
+        for (start, count) in std::mem::take(&mut self.messages) {
+            if self.day == usage.day && start != me {
+                let known = usage.other_messages.entry(start).or_default();
+                *known = count.max(*known);
+            }
+        }
+        usage.reports.insert(self.node, (Instant::now(), self));
+        drop(state);
+        reply.send(());
+    }
+}

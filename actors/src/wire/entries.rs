@@ -1,0 +1,50 @@
+//! Requests for key-value entries, and for what the state machine keeps in them.
+
+use bincode::{Decode, Encode};
+use roost_model::kv::Key;
+use roost_model::plain::Login;
+use roost_model::{DeviceId, ETag, Identity, Precondition};
+use roost_partition::EntryCommand;
+
+/// Reads entries by their keys.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadEntries(pub(crate) Vec<Key>);
+
+/// Reads the next entries that begin with a prefix.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListEntries {
+    pub(crate) prefix: Key,
+    pub(crate) after: Option<Vec<u8>>,
+    pub(crate) most: u32,
+}
+
+/// Counts the entries that begin with a prefix.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CountEntries(pub(crate) Key);
+
+/// Changes entries.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct WriteEntries(pub(crate) EntryCommand);
+
+/// Reads an identity's last connections.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadHistory(pub(crate) Identity);
+
+/// Reads a device's login.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadLogin(pub(crate) DeviceId);
+
+/// Replaces logins. The sessions that this revokes are closed before the answer, which has an item for each.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct SetLogins(pub(crate) Vec<(DeviceId, Login, Precondition)>);
+
+/// A device's login, with the facts of its identity that go with it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct LoginView {
+    /// None if it never had one.
+    pub login: Option<Login>,
+    /// Of the identity; a change of the login changes it.
+    pub etag: ETag,
+    pub is_enabled: bool,
+}
