@@ -192,6 +192,10 @@ impl Workload {
         if self.set_up(world) {
             for (node, services) in new_processes(world, self.shared.hub, &mut self.followed) {
                 self.start_clients(node, &services);
+                node.spawn(jobs::run(
+                    self.client(&services),
+                    world.conditions.clocks_together,
+                ));
                 if world.conditions.routes && self.shared.hub == FIRST_UNIT {
                     node.spawn(routes::run(self.client(&services), world.endpoint.clone()));
                 }
@@ -241,7 +245,6 @@ impl Workload {
         node.spawn(messages::read_feedback(self.client(services), false));
         node.spawn(deliveries::run(self.client(services)));
         node.spawn(files::run(self.client(services)));
-        node.spawn(jobs::run(self.client(services)));
     }
 
     /// Lets every client end with what it is at.

@@ -5,6 +5,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use roost_actors::HubClient;
 use roost_actors::client::JobDraft;
+use roost_model::Precondition;
+use roost_model::document::JobSettings;
 use roost_model::job::{JobAction, JobId, JobTargets, Rollout, Wave};
 use serde_json::Value;
 
@@ -21,20 +23,34 @@ pub(super) struct Fleet {
     jobs: Vec<(u64, bool)>,
 }
 
-pub(super) async fn run(mut client: Client) {
+pub(super) async fn run(mut client: Client, may_time_jump: bool) {
     let stopped = client.stopped();
     tokio::select! {
         biased;
         () = stopped => {}
-        result = Box::pin(schedule(&mut client)) => {
+        result = Box::pin(schedule(&mut client, may_time_jump)) => {
             let result = result.map_err(|error| error.to_string());
             client.shared.history.note(format_args!("no further jobs: {result:?}"));
         }
     }
 }
 
-async fn schedule(client: &mut Client) -> anyhow::Result<()> {
+/// Where most clocks may be wrong together, the cluster's time can jump by years, and jobs would rightly expire.
+async fn keep_jobs_for_ever(hub: &HubClient) -> anyhow::Result<()> {
+    let settings = JobSettings {
+        job_history_seconds: u32::MAX,
+        ..JobSettings::default()
+    };
+    let replace = |_| Ok(Some(settings.clone()));
+    hub.update_document("", Precondition::None, replace).await?;
+    Ok(())
+}
+
+async fn schedule(client: &mut Client, may_time_jump: bool) -> anyhow::Result<()> {
     let (hub, fleet) = (client.services.system.hub(), client.next_value());
+    if may_time_jump {
+        keep_jobs_for_ever(&hub).await?;
+    }
     let devices =
         (0..FLEET_SIZE).map(|index| Device::new(client.shared.hub, &format!("j{fleet}-{index}")));
     let devices = devices.collect::<anyhow::Result<Vec<_>>>()?;
