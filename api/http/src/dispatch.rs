@@ -2,7 +2,7 @@
 
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
-use roost_edge::{Edge, Principal, Protocol};
+use roost_edge::{Credential, Edge, Principal, Protocol};
 use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 
 use crate::audit::{self, Record};
@@ -173,6 +173,9 @@ async fn guard(
     found: &Match,
     edge: &Edge,
 ) -> Result<Option<Principal>, ApiError> {
+    if found.route.access == Access::Gateway {
+        return is_gateway(request, found, edge).await.map(|()| None);
+    }
     let Some(needed) = found.route.access.permissions() else {
         return Ok(None);
     };
@@ -209,6 +212,29 @@ async fn owns_modules(request: &HttpRequest, found: &Match, edge: &Edge) -> Resu
         }
         _ => error.into(),
     })
+}
+
+/// Checks the token of a gateway's `$edgeHub`. A policy's token does not count: DeviceConnect gives no right to keys.
+async fn is_gateway(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
+    let refused = || {
+        ApiError::new(
+            ErrorCode::IotHubUnauthorized,
+            "the credentials were not accepted",
+        )
+    };
+    let token = authorization(request).filter(|token| is_of_a_device(request, Some(token)));
+    let token = token.ok_or_else(|| refused().because("the request has no token of $edgeHub"))?;
+    let device = DeviceId::parse(found.params.get("id"));
+    let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
+    let module = ModuleId::parse("$edgeHub").map_err(ApiError::internal)?;
+    let (host, credential) = (edge.hub(), Credential::Sas(token.to_owned()));
+    let admitted = edge.admit(Identity::module(device, module), host.as_str(), credential);
+    admitted
+        .await
+        .map_err(|refusal| match refusal.code().http_status() {
+            404 => refused().because(refusal),
+            _ => refusal.into(),
+        })
 }
 
 #[cfg(test)]

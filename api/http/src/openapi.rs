@@ -137,6 +137,7 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
         // The owner only until there is a cluster key.
         Access::Operator => vec![owner(), SecurityRequirement::new("ClusterKey", [""; 0])],
         Access::Device | Access::Registration => device(),
+        Access::Gateway => vec![signature(&["DeviceConnect"])],
         Access::File => vec![
             signature(&["ServiceConnect"]),
             SecurityRequirement::new("UploadToken", [""; 0]),

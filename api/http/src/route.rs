@@ -25,6 +25,7 @@ mod file;
 mod file_notification;
 mod file_status;
 mod file_upload;
+mod gateway;
 mod hub;
 mod hub_certificate;
 mod job;
@@ -61,6 +62,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
     let tables = [
         table::service::ROUTES,
         table::hub::ROUTES,
+        gateway::ROUTES,
         admin::ROUTES,
         monitor::ROUTES,
         plain::ROUTES,
@@ -70,10 +72,11 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
 }
 
 /// The OpenAPI operations of all tables, with the schemas that they name.
-pub(crate) fn operations() -> [OpenApi; 6] {
+pub(crate) fn operations() -> [OpenApi; 7] {
     [
         table::service::Operations::openapi(),
         table::hub::Operations::openapi(),
+        gateway::Operations::openapi(),
         admin::Operations::openapi(),
         monitor::Operations::openapi(),
         plain::Operations::openapi(),

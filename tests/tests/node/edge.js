@@ -188,7 +188,8 @@ const stories = {
       assert.strictEqual(await send(beside, data({})), ['middle', 'moved'].includes(name), name);
       await assertNoConnection(top.mqtt(chains[0]));
       const scope = await top.ask('POST', 'devicesAndModulesInTargetDeviceScope', { authChain: `${child.id};${top.id}` });
-      assert.ok([401, 403].includes(scope.status), `${name}: ${scope.status}`);
+      if (name === 'middle') assert.deepStrictEqual(scopeOf(scope), runtimeOf(child.id));
+      else assert.ok([401, 403].includes(scope.status), `${name}: ${scope.status}`);
     }
   },
 

@@ -25,12 +25,14 @@ fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_th
                     "/consumerGroups/{cg}",
                     "/files/{path}",
                     "/configurations/{id}",
+                    "/applyConfigurationContent",
                 ];
                 ends.iter().any(|end| route.template.ends_with(end))
                     || route.template.contains("/streams/")
                     || route.template.starts_with("/jobs/")
             }
             Access::RegistryRead => route.template == "/jobs/create",
+            Access::Gateway => route.method == Method::PUT || route.template.contains("/delete"),
             Access::File => route.method == Method::DELETE,
             _ => false,
         };

@@ -46,7 +46,11 @@ fn the_tags_tell_who_may_call() {
             | Access::ModulesWrite => "registry",
             Access::ServiceConnect => "events",
             Access::Owner | Access::Operator => "admin",
-            Access::Device | Access::File | Access::Tunnel | Access::Registration => "device",
+            Access::Device
+            | Access::Gateway
+            | Access::File
+            | Access::Tunnel
+            | Access::Registration => "device",
         };
         assert_eq!(operation["tags"][0], tag, "{route:?}");
     }
@@ -80,7 +84,9 @@ fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
     let in_the_table: BTreeSet<_> = route::all()
         .map(|route| {
             let needed = match route.access {
-                Access::Device | Access::Registration => Some(Permissions::DEVICE_CONNECT),
+                Access::Device | Access::Gateway | Access::Registration => {
+                    Some(Permissions::DEVICE_CONNECT)
+                }
                 access => access.permissions(),
             };
             let method = route.method.to_string();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
-use roost_model::document::DeviceConfiguration;
+use roost_model::document::{ContentKind, DeviceConfiguration};
 use roost_model::query::{Query, Source};
 use roost_model::{Identity, Precondition};
 use serde::Deserialize;
@@ -14,7 +14,10 @@ use super::job::document::preview_document;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::dto::ErrorBody;
-use crate::dto::configuration::{ConfigurationDocument, ConfigurationRequest};
+use crate::dto::configuration::{
+    ConfigurationContent, ConfigurationDocument, ConfigurationRequest,
+};
+use crate::error::ApiError;
 use crate::headers;
 use crate::respond::{self, Answer};
 
@@ -111,6 +114,28 @@ pub(crate) async fn delete(call: Call) -> Answer {
     let (id, removes) = (call.params.get("id"), call.query.flag("removeSettings")?);
     call.hub()
         .delete_device_configuration(id, precondition(&call), removes)
+        .await?;
+    respond::nothing()
+}
+
+/// Sets the modules of one IoT Edge device: creates those that are missing, and writes their desired properties.
+#[utoipa::path(post, path = "/devices/{id}/applyConfigurationContent", tag = "service",
+    operation_id = "applyConfigurationContent",
+    params(("id" = String, Path, description = "Device id, case-sensitive")),
+    request_body = ConfigurationContent,
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody),
+        (status = 409, description = "A deployment targets the device", body = ErrorBody),
+        (status = 413, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn apply(mut call: Call) -> Answer {
+    let device = call.device_id()?;
+    let content: ConfigurationContent = call.json_to_pass_on().await?;
+    let Some((ContentKind::Modules, content)) = content.into_filled()? else {
+        return Err(ApiError::invalid("the body must have modulesContent"));
+    };
+    call.hub()
+        .apply_configuration_content(&device, &content)
         .await?;
     respond::nothing()
 }

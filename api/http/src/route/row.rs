@@ -130,6 +130,8 @@ pub(crate) enum Access {
     Operator,
     /// The device itself; the edge checks the credential where the identity lives.
     Device,
+    /// The `$edgeHub` of the IoT Edge gateway in the path, with no policy's token.
+    Gateway,
     /// The token of an upload in the query, which the handler checks, or else a policy with ServiceConnect.
     File,
     /// Anyone: the protocol inside the WebSocket carries the credential, or the handler checks a stream's token.
@@ -151,7 +153,7 @@ impl Access {
                     .union(Permissions::SERVICE_CONNECT)
                     .union(Permissions::DEVICE_CONNECT),
             ),
-            Access::Device | Access::Tunnel | Access::Registration => None,
+            Access::Device | Access::Gateway | Access::Tunnel | Access::Registration => None,
         }
     }
 

@@ -146,6 +146,8 @@ routes! {
         ["dryRun"] {audit("put configuration"), throttle(Job)},
     DELETE "/configurations/{id}"                      ServiceConnect => configuration::delete
         ["removeSettings"] {audit("delete configuration"), throttle(Job)},
+    POST   "/devices/{id}/applyConfigurationContent"   ServiceConnect => configuration::apply
+        {audit("set modules"), throttle(Job)},
     GET    "/twins/{id}/configurations"                ServiceConnect => configuration::explain_device
         {own, throttle(Job)},
     GET    "/twins/{id}/modules/{mid}/configurations"  ServiceConnect => configuration::explain_module

@@ -1,0 +1,120 @@
+//! The modules of a nested gateway, whose identity service reaches the hub through the gateway at the top.
+
+use actix_web::http::StatusCode;
+use roost_model::{Identity, Precondition};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::{module_id, target_of};
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::{ErrorBody, ModuleDocument, ModuleRequest};
+use crate::respond::{self, Answer};
+use crate::route::module::{module_response, store};
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct ListModulesOnBehalf {
+    /// From the modules' device up to the caller, with `;` between the ids.
+    auth_chain: String,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct GetModuleOnBehalf {
+    /// From the module's device up to the caller, with `;` between the ids.
+    auth_chain: String,
+    target_module_id: String,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct PutModuleOnBehalf {
+    /// From the module's device up to the caller, with `;` between the ids.
+    auth_chain: String,
+    /// It must have `moduleId`.
+    module: ModuleRequest,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeleteModuleOnBehalf {
+    /// From the module's device up to the caller, with `;` between the ids.
+    auth_chain: String,
+    module_id: String,
+}
+
+/// Lists the modules of a device below the calling gateway.
+#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getModulesOnTargetDevice", tag = "device",
+    operation_id = "listModulesOnBehalf",
+    params(("id" = String, Path, description = "The calling gateway")),
+    request_body = ListModulesOnBehalf,
+    responses(
+        (status = 200, body = Vec<ModuleDocument>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(mut call: Call) -> Answer {
+    let request: ListModulesOnBehalf = call.json().await?;
+    let device = Identity::device(target_of(&call, &request.auth_chain).await?);
+    let views = call.hub().modules(&device).await?;
+    respond::document(&Vec::from_iter(views.iter().map(ModuleDocument::from)))
+}
+
+/// Reads a module of a device below the calling gateway.
+#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getModuleOnBehalfOf", tag = "device",
+    operation_id = "getModuleOnBehalf",
+    params(("id" = String, Path, description = "The calling gateway")),
+    request_body = GetModuleOnBehalf,
+    responses(
+        (status = 200, body = ModuleDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(mut call: Call) -> Answer {
+    let request: GetModuleOnBehalf = call.json().await?;
+    let device = target_of(&call, &request.auth_chain).await?;
+    let module = module_id("targetModuleId", &request.target_module_id)?;
+    let view = call
+        .hub()
+        .identity(&Identity::module(device, module))
+        .await?;
+    module_response(StatusCode::OK, &view)
+}
+
+/// Creates a module of a device below the calling gateway, or updates one when the request has `If-Match`.
+#[utoipa::path(put, path = "/devices/{id}/modules/$edgeHub/putModuleOnBehalfOf", tag = "device",
+    operation_id = "putModuleOnBehalf",
+    params(("id" = String, Path, description = "The calling gateway"),
+        ("If-Match" = Option<String>, Header,
+            description = "Absent: create. `*`: update what is there. A tag: update that version")),
+    request_body = PutModuleOnBehalf,
+    responses(
+        (status = 200, body = ModuleDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let request: PutModuleOnBehalf = call.json().await?;
+    let device = target_of(&call, &request.auth_chain).await?;
+    let module = request.module.module_id.as_deref().unwrap_or_default();
+    let module = module_id("moduleId", module)?;
+    Record::set_subject(&call.request, &format!("{device}/{module}"));
+    let view = store(&call, device, module, request.module).await?;
+    // The status is passed on to the identity service, which takes no 201.
+    module_response(StatusCode::OK, &view)
+}
+
+/// Deletes a module of a device below the calling gateway.
+#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/deleteModuleOnBehalfOf", tag = "device",
+    operation_id = "deleteModuleOnBehalf",
+    params(("id" = String, Path, description = "The calling gateway")),
+    request_body = DeleteModuleOnBehalf,
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(mut call: Call) -> Answer {
+    let request: DeleteModuleOnBehalf = call.json().await?;
+    let device = target_of(&call, &request.auth_chain).await?;
+    let module = Identity::module(device, module_id("moduleId", &request.module_id)?);
+    Record::set_subject(&call.request, &module.to_string());
+    call.hub()
+        .delete_identity(&module, Precondition::None)
+        .await?;
+    respond::nothing()
+}

@@ -1,0 +1,158 @@
+//! The identities in a gateway's scope. They have their keys: a gateway authenticates its children while it is offline.
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use roost_model::{DeviceId, Identity, Status};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{check_below, module_id, target_of};
+use crate::call::Call;
+use crate::dto::{DeviceDocument, ErrorBody, ModuleDocument};
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+/// Children in one page. The runtime asks for ten, each over a new connection, and takes any number.
+const PAGE_SIZE: usize = 1_000;
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct ScopeRequest {
+    /// From the gateway whose scope is asked for up to the caller, with `;` between the ids.
+    auth_chain: String,
+    /// From the page before.
+    continuation_link: Option<String>,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct ScopeIdentityRequest {
+    /// From the gateway that wants the identity up to the caller, with `;` between the ids.
+    auth_chain: String,
+    target_device_id: String,
+    target_module_id: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct Scope {
+    devices: Vec<DeviceDocument>,
+    modules: Vec<ModuleDocument>,
+    /// Null on the last page.
+    continuation_link: Option<String>,
+}
+
+/// Lists a gateway, its modules and its direct children, for that gateway or one above it.
+#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope", tag = "device",
+    operation_id = "listTargetScope",
+    params(("id" = String, Path, description = "The calling gateway")),
+    request_body = ScopeRequest,
+    responses(
+        (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn list_of_target(mut call: Call) -> Answer {
+    let request: ScopeRequest = call.json().await?;
+    let target = target_of(&call, &request.auth_chain).await?;
+    let after = position("continuationLink", request.continuation_link.as_deref())?;
+    respond::document(&page(&call, &target, after).await?)
+}
+
+/// Lists the calling gateway, its modules and its direct children.
+#[utoipa::path(get, path = "/devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope", tag = "device",
+    operation_id = "listScope",
+    params(("id" = String, Path, description = "The calling gateway"),
+        ("continuationToken" = Option<String>, Query, description = "`continuationLink` is the next page's whole path")),
+    responses(
+        (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let after = position("continuationToken", call.query.get("continuationToken")?)?;
+    let mut scope = page(&call, &call.device_id()?, after).await?;
+    scope.continuation_link = scope.continuation_link.map(|last| {
+        let last = utf8_percent_encode(&last, NON_ALPHANUMERIC);
+        format!("{}?continuationToken={last}", call.request.path())
+    });
+    respond::document(&scope)
+}
+
+/// Reads a device below a gateway, or a module with its device, for that gateway or one above it.
+#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf", tag = "device",
+    operation_id = "getIdentityOnBehalf",
+    params(("id" = String, Path, description = "The calling gateway")),
+    request_body = ScopeIdentityRequest,
+    responses(
+        (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get_on_behalf(mut call: Call) -> Answer {
+    let request: ScopeIdentityRequest = call.json().await?;
+    let gateway = target_of(&call, &request.auth_chain).await?;
+    let module = request.target_module_id.as_deref();
+    identity(&call, &gateway, &request.target_device_id, module).await
+}
+
+/// Reads a device below the calling gateway, or a module with its device.
+#[utoipa::path(get, path = "/devices/{id}/modules/$edgeHub/deviceAndModuleInDeviceScope", tag = "device",
+    operation_id = "getIdentityInScope",
+    params(("id" = String, Path, description = "The calling gateway"),
+        ("targetDeviceId" = String, Query), ("targetModuleId" = Option<String>, Query)),
+    responses(
+        (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let device = call.query.get("targetDeviceId")?.unwrap_or_default();
+    let module = call.query.get("targetModuleId")?;
+    identity(&call, &call.device_id()?, device, module).await
+}
+
+/// The last child of the page before.
+fn position(field: &str, given: Option<&str>) -> Result<Option<DeviceId>, ApiError> {
+    let given = given.filter(|given| !given.is_empty());
+    given.map(|given| device_id(field, given)).transpose()
+}
+
+fn device_id(field: &str, text: &str) -> Result<DeviceId, ApiError> {
+    DeviceId::parse(text).map_err(|error| ApiError::invalid(format!("{field}: {error}")))
+}
+
+/// The first page also has the gateway and its modules. Nobody acts for the children of a disabled gateway, so it has
+/// none; a refusal would end the caller's refresh of all its scopes.
+async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Result<Scope, ApiError> {
+    let (hub, mut scope) = (call.hub(), Scope::default());
+    let own = Identity::device(gateway.clone());
+    let device = hub.identity(&own).await?;
+    if after.is_none() {
+        scope.devices.push(DeviceDocument::from(&device));
+        scope.modules = hub
+            .modules(&own)
+            .await?
+            .iter()
+            .map(ModuleDocument::from)
+            .collect();
+    }
+    if device.record.status != Status::Enabled {
+        return Ok(scope);
+    }
+    let children = hub.children(gateway, after.as_ref(), PAGE_SIZE).await?;
+    let last = children.get(PAGE_SIZE - 1);
+    scope.continuation_link = last.map(|last| last.record.identity.device.to_string());
+    scope
+        .devices
+        .extend(children.iter().map(DeviceDocument::from));
+    Ok(scope)
+}
+
+async fn identity(call: &Call, gateway: &DeviceId, device: &str, module: Option<&str>) -> Answer {
+    let device = device_id("targetDeviceId", device)?;
+    check_below(call, gateway, &device, None).await?;
+    let mut scope = Scope::default();
+    let view = call
+        .hub()
+        .identity(&Identity::device(device.clone()))
+        .await?;
+    scope.devices.push(DeviceDocument::from(&view));
+    if let Some(module) = module.filter(|module| !module.is_empty()) {
+        let module = Identity::module(device, module_id("targetModuleId", module)?);
+        let view = call.hub().identity(&module).await?;
+        scope.modules.push(ModuleDocument::from(&view));
+    }
+    respond::document(&scope)
+}
