@@ -9,10 +9,12 @@ mod cluster;
 mod completions;
 mod config;
 mod configuration;
+mod dashboard;
 mod dev;
 mod device;
 mod endpoint;
 mod enrichment;
+mod events;
 mod export;
 mod files;
 mod hub;
@@ -20,6 +22,7 @@ mod identity;
 mod import;
 mod input;
 mod job;
+mod lag;
 mod manual;
 mod method;
 mod monitor_events;
@@ -48,6 +51,7 @@ Start here:
   roost device create thermostat-1       in another terminal: a device and its connection string
   roost monitor-events                   what devices send, live
   roost simulate --devices 20            twenty devices that send
+  roost dashboard                        a link to the hub in the browser
   roost method invoke thermostat-1 reboot        call it and print its answer
   roost twin update thermostat-1 --desired '{\"interval\":10}'   tell it what it should be
 
@@ -70,6 +74,7 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     Dev(dev::DevArgs),
+    Dashboard(dashboard::DashboardArgs),
     Node(node::NodeArgs),
     Addresses(addresses::AddressesArgs),
     Config(config::ConfigArgs),
@@ -79,6 +84,8 @@ enum Command {
     Import(import::ImportArgs),
     Export(export::ExportArgs),
     MonitorEvents(monitor_events::MonitorEventsArgs),
+    Events(events::EventsArgs),
+    Lag(lag::LagArgs),
     Simulate(simulate::SimulateArgs),
     Method(method::MethodArgs),
     Twin(twin::TwinArgs),
@@ -121,6 +128,7 @@ impl Cli {
             Command::Completions(args) => args.execute(),
             Command::Manual(args) => args.execute(),
             Command::Dev(args) => block_on(args.execute()),
+            Command::Dashboard(args) => args.execute(),
             Command::Node(args) => block_on(args.execute()),
             Command::Addresses(args) => args.execute(),
             Command::Device(args) => block_on(args.execute()),
@@ -129,6 +137,8 @@ impl Cli {
             Command::Import(args) => block_on(args.execute()),
             Command::Export(args) => block_on(args.execute()),
             Command::MonitorEvents(args) => block_on(args.execute()),
+            Command::Events(args) => block_on(args.execute()),
+            Command::Lag(args) => block_on(args.execute()),
             Command::Simulate(args) => block_on(args.execute()),
             Command::Method(args) => block_on(args.execute()),
             Command::Twin(args) => block_on(args.execute()),
