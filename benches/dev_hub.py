@@ -55,9 +55,9 @@ class DevHub:
             connection.close()
 
 
-def request(connection: http.client.HTTPConnection, method: str, path: str, body: object, headers: dict[str, str]) -> Any:
+def request(connection: http.client.HTTPSConnection, method: str, path: str, body: object, more: dict[str, str]) -> Any:
     text = None if body is None else json.dumps(body)
-    connection.request(method, f"{path}?api-version=2021-04-12", text, {"Content-Type": "application/json"} | headers)
+    connection.request(method, f"{path}?api-version=2021-04-12", text, {"Content-Type": "application/json"} | more)
     answer = connection.getresponse()
     content = answer.read()
     if answer.status >= 300:
