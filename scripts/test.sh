@@ -41,6 +41,8 @@ export ROOST_NODE_PATH
 export ROOST_BINARY=$PWD/roost
 step "lints and types of Python and JavaScript"
 scripts/lint-scripts.sh
+step "types, size and built files of the dashboard"
+scripts/dashboard.sh --check
 step "hostile bytes"
 scripts/fuzz.sh 4
 step "examples in the documentation"

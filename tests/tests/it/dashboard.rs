@@ -1,1 +1,35 @@
-//! The dashboard in a browser.
+//! The dashboard in Chromium. The stories are in `tests/tests/browser/stories.js`; they start a cluster of their own
+//! at 127.0.84.1, because they kill a node.
+
+use std::path::Path;
+use std::process::Command;
+
+use roost_chaos::harness::roost_binary;
+
+/// The folder of the npm packages that `package` lists; they are installed at the first use.
+fn node_modules(root: &Path, package: &str) -> String {
+    let mut script = Command::new(root.join("scripts/node-env.sh"));
+    let output = script.arg(package).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "scripts/node-env.sh: {said}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+#[test]
+fn people_run_a_fleet_from_the_browser() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let modules = ["api/http/ui", "tests/tests/node"].map(|package| node_modules(&root, package));
+    let output = Command::new("node")
+        // About server names in TLS that are addresses.
+        .args(["--no-deprecation", "--test-reporter=spec"])
+        .arg(root.join("tests/tests/browser/stories.js"))
+        .arg(roost_binary().unwrap())
+        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("it-dashboard"))
+        .env("NODE_PATH", modules.join(":"))
+        .output()
+        .unwrap();
+    let [stories, errors] =
+        [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    assert!(output.status.success(), "{stories}\n{errors}");
+    assert!(stories.contains("✔ a failover is seen"), "{stories}");
+}

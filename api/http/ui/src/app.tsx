@@ -1,0 +1,182 @@
+// The frame around every page: menu, search, and the state of the connection.
+import type { VNode } from "preact";
+import { useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { refusals } from "./core/http";
+import { deviceLink, place, withParams } from "./core/location";
+import { findProblems } from "./core/problems";
+import { isSignedIn, may, refreshSession, type Session, session, signInProblem, signOut } from "./core/session";
+import { createPreference } from "./core/store";
+import { useVitalsPolling, vitals } from "./core/vitals";
+import { type Entry, PAGES } from "./navigation";
+import { isCondition } from "./pages/devices";
+import { SignIn } from "./pages/sign-in";
+import { Button } from "./parts/controls";
+import { Icon } from "./parts/icon";
+import { type Content, Empty, ErrorNotice, Heading, Notice } from "./parts/layout";
+import { closeDialog, notify, notifyFailure, Overlays } from "./parts/overlay";
+import { showShortcuts } from "./shortcuts";
+
+/** `light`, `dark`, or empty for the system's. */
+const theme = createPreference("theme");
+
+function switchTheme(): void {
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const next = (theme.value || system) === "dark" ? "light" : "dark";
+  theme.set(next === system ? "" : next);
+}
+
+/** Opens a device by its id, the devices that meet a condition, or a query. */
+function search(event: SubmitEvent): void {
+  event.preventDefault();
+  const form = event.target as HTMLFormElement;
+  const q = `${new FormData(form).get("q")}`.trim();
+  if (!q) return;
+  location.hash = /^select\s/i.test(q)
+    ? withParams("#/queries", { q })
+    : isCondition(q)
+      ? withParams("#/devices", { q })
+      : deviceLink(q);
+  form.reset();
+}
+
+function Menu({ offered, current }: { offered: Entry[]; current?: Entry }): VNode {
+  return (
+    <nav aria-label="Pages">
+      {offered.map((entry, index) => {
+        const [group, name, title] = entry;
+        return [
+          group && group !== offered[index - 1]?.[0] && <p key={group}>{group}</p>,
+          <a key={name} href={`#/${name}`} aria-current={entry === current && "page"}>
+            <Icon name={name} />
+            {title}
+          </a>,
+        ];
+      })}
+    </nav>
+  );
+}
+
+/** The worst problem, on every page but the overview, which lists all. */
+function Health(): Content {
+  const { data, error } = vitals.use();
+  const problems = data && !error ? findProblems(data) : [];
+  return (
+    problems[0] && (
+      <a class={`badge ${problems[0].tone}`} href="#/overview" aria-label={problems[0].title}>
+        <span>{problems[0].title}</span>
+      </a>
+    )
+  );
+}
+
+function Outage(): VNode {
+  const { error } = vitals.use();
+  return (
+    <div role="status" class="outage">
+      {error && (
+        <Notice tone="bad" title={`${error.message}.`}>
+          What you see may be out of date. The page keeps trying, and every node with a dashboard shows the whole hub.
+        </Notice>
+      )}
+    </div>
+  );
+}
+
+function Page({ entry }: { entry?: Entry }): VNode {
+  const [error] = useErrorBoundary();
+  if (entry?.[4]() && !error) {
+    const Component = entry[3];
+    return <Component {...place.value} />;
+  }
+  return (
+    <>
+      <Heading title={entry?.[2] ?? "No such page"} />
+      <ErrorNotice error={error} />
+      {entry && !error && <Empty title="The policy that you signed in with lacks the rights for this page" />}
+    </>
+  );
+}
+
+function Shell({ hub }: Session): VNode {
+  const { segments } = place.use();
+  const [isMenuOpen, setMenuOpen] = useState(false);
+  const main = useRef<HTMLElement>(null);
+  const offered = PAGES.filter((entry) => entry[4]());
+  const current = segments[0] ? PAGES.find(([, name]) => name === segments[0]) : (offered[0] ?? PAGES[0]);
+  const key = segments.slice(0, 2).join("/");
+  useVitalsPolling(may("RegistryRead") && hub?.name);
+  useLayoutEffect(() => {
+    document.title = [segments[1], current?.[2], hub?.name ?? "Roost"].filter(Boolean).join(" · ");
+    main.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+    setMenuOpen(false);
+  }, [key, hub?.name]);
+  return (
+    <div class={isMenuOpen ? "shell open" : "shell"}>
+      <header>
+        <Button
+          look="plain menu"
+          label={isMenuOpen ? "Close the menu" : "Menu"}
+          onClick={() => setMenuOpen(!isMenuOpen)}
+        >
+          <Icon name="menu" />
+        </Button>
+        <a class="brand" href="#/" aria-label={`Roost ${hub?.name ?? "Cluster"}`}>
+          <Icon name="roost" />
+          <span>
+            <b>Roost</b>
+            <span class="soft">{hub?.name ?? "Cluster"}</span>
+          </span>
+        </a>
+        <form class="search" onSubmit={search} hidden={!hub}>
+          <Icon name="search" />
+          <input
+            id="search"
+            name="q"
+            aria-label="Go to a device, or query"
+            placeholder="Go to a device, or query"
+            autocomplete="off"
+            autocapitalize="off"
+            spellcheck={false}
+          />
+          <kbd>/</kbd>
+        </form>
+        <span class="grow" />
+        {current !== PAGES[0] && <Health />}
+        <Button look="plain minor" label="Keyboard shortcuts" onClick={showShortcuts}>
+          <Icon name="keyboard" />
+        </Button>
+        <Button look="plain" label="Switch between dark and light" onClick={switchTheme}>
+          <Icon name="theme" />
+        </Button>
+      </header>
+      <aside>
+        <Menu offered={offered} current={current} />
+        <div class="bar foot">
+          <span class="grow">{hub?.policy ?? "Cluster key"}</span>
+          <Button look="plain" label="Sign out" onClick={() => signOut().catch(notifyFailure)}>
+            <Icon name="out" />
+          </Button>
+        </div>
+      </aside>
+      <main ref={main} tabIndex={-1}>
+        <Outage />
+        <Page key={`${hub?.name} ${key}`} entry={current} />
+      </main>
+    </div>
+  );
+}
+
+export function App(): Content {
+  const [state, problem, refused] = [session.use(), signInProblem.use(), refusals.use()];
+  const hasSession = isSignedIn(state);
+  document.documentElement.style.colorScheme = theme.use();
+  useLayoutEffect(() => void (refused && refreshSession().catch(notifyFailure)), [refused]);
+  useLayoutEffect(
+    () => (!hasSession ? closeDialog() : problem ? notify(problem, "bad") : undefined),
+    [problem, hasSession],
+  );
+  return (
+    state && [hasSession ? <Shell key="shell" {...state} /> : <SignIn key="sign-in" />, <Overlays key="overlays" />]
+  );
+}

@@ -1,0 +1,98 @@
+// Signing in and out. The key of a connection string signs a token here, and never leaves the browser.
+import { Failure, send } from "./http";
+import { encode, readPlace } from "./location";
+import { createStore } from "./store";
+
+/** `SessionDocument` in `api/http/src/dashboard/sign_in.rs`. */
+export interface Session {
+  hub: { name: string; host: string; policy: string; rights: string } | null;
+  isOperator: boolean;
+  now: number;
+}
+
+export type Right = "RegistryRead" | "RegistryWrite" | "ServiceConnect" | "DeviceConnect";
+export const RIGHTS: Right[] = ["RegistryRead", "RegistryWrite", "ServiceConnect", "DeviceConnect"];
+
+const SIGN_IN_SECONDS = 300;
+
+/** Undefined until the node has said who is signed in. */
+export const session = createStore<Session | undefined>(undefined);
+/** Why the last link failed, or the session ended. */
+export const signInProblem = createStore("");
+
+let clockOffset = 0;
+/** The hub's time in milliseconds: the browser's clock may be wrong. */
+export const now = (): number => Date.now() + clockOffset;
+
+export const isSignedIn = (state?: Session): boolean => Boolean(state?.hub || state?.isOperator);
+
+export const includesRight = (rights: string, right: Right): boolean =>
+  rights.includes(right) || (right === "RegistryRead" && rights.includes("RegistryWrite"));
+
+export const may = (right: Right): boolean => includesRight(session.value?.hub?.rights ?? "", right);
+export const isOwner = (): boolean => RIGHTS.every(may);
+export const isOperator = (): boolean => Boolean(session.value?.isOperator);
+
+export async function refreshSession(): Promise<void> {
+  const state: Session = await (await send("/session")).json();
+  clockOffset = state.now - Date.now();
+  if (isSignedIn(session.value) && !isSignedIn(state)) {
+    signInProblem.set("Your session has ended, or its key was replaced. Sign in again");
+  }
+  session.set(state);
+}
+
+const redeem = (fields: string): Promise<Response> =>
+  send("/session", { method: "POST", headers: { authorization: `SharedAccessSignature ${fields}` } });
+
+/** Reads the session, after redeeming the tokens of a link if the address has some. */
+async function open(): Promise<void> {
+  const fragment = location.hash.slice(1);
+  const report = (error: Error): void => signInProblem.set(error.message);
+  if (fragment.startsWith("sr=")) {
+    history.replaceState(null, "", "#/");
+    readPlace();
+    signInProblem.set("");
+    for (const fields of fragment.split(",")) await redeem(fields).catch(report);
+  } else if (session.value) return;
+  await refreshSession().catch((error: Error) => {
+    report(error);
+    session.set({ hub: null, isOperator: false, now: 0 });
+  });
+}
+
+export function startSession(): void {
+  addEventListener("hashchange", open);
+  open();
+}
+
+export async function signIn(connectionString: string): Promise<void> {
+  const field = (name: string): string | undefined =>
+    connectionString.match(new RegExp(`\\b${name}\\s*=\\s*([!#-&(-:<-~]+)`, "i"))?.[1];
+  const [host, policy, secret] = ["HostName", "SharedAccessKeyName", "SharedAccessKey"].map(field);
+  if (field("DeviceId")) throw new Failure("This connection string is a device's. Use that of a policy");
+  if (!host || !policy || !secret) {
+    throw new Failure("A connection string needs HostName, SharedAccessKeyName and SharedAccessKey");
+  }
+  let bytes: Uint8Array<ArrayBuffer>;
+  try {
+    bytes = Uint8Array.from(atob(secret), (character) => character.charCodeAt(0));
+  } catch {
+    throw new Failure("SharedAccessKey is not base64. Copy all of it");
+  }
+  await refreshSession();
+  const resource = encode(`${host}/ui/sign-in`);
+  const expiry = Math.floor(now() / 1000) + SIGN_IN_SECONDS;
+  const key = await crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign"]);
+  const digest = await crypto.subtle.sign("HMAC", key, new TextEncoder().encode(`${resource}\n${expiry}`));
+  const signature = encode(btoa(String.fromCharCode(...new Uint8Array(digest))));
+  await redeem(`sr=${resource}&sig=${signature}&se=${expiry}&skn=${encode(policy)}`);
+  signInProblem.set("");
+  await refreshSession();
+  if (!isSignedIn(session.value)) throw new Failure("The browser did not keep the cookie. Allow cookies for this site");
+}
+
+export async function signOut(): Promise<void> {
+  await send("/session", { method: "DELETE" });
+  location.replace("/");
+}

@@ -1,0 +1,109 @@
+// The hub's numbers since the page was opened. The hub keeps no history; longer ones are for Prometheus.
+import { useLayoutEffect } from "preact/hooks";
+import type { Overview } from "../schemas";
+import { duration, sum } from "./format";
+import { api, type Failure } from "./http";
+import type { Loaded } from "./load";
+import { createStore, visible } from "./store";
+
+export type Tone = "good" | "warn" | "bad" | "info" | "idle";
+
+export interface Sample {
+  time: number;
+  events?: number | null;
+  connected?: number | null;
+  rate?: number;
+  fsync?: number | null;
+  lag?: number;
+}
+
+/** Something that happened to the cluster. */
+export interface Change {
+  time: number;
+  tone: Tone;
+  text: string;
+}
+
+export interface Vitals extends Loaded<Overview> {
+  samples: Sample[];
+  /** The newest first. */
+  changes: Change[];
+}
+
+const POLL_MS = 600;
+const TIMEOUT_MS = 5000;
+const HISTORY_MS = 600_000;
+/** The rate of events is the mean over this time. */
+const RATE_WINDOW_MS = 4000;
+const KEPT_CHANGES = 100;
+
+export const vitals = createStore<Vitals>({ samples: [], changes: [] });
+
+/** When each partition was last seen with a leader. */
+const lastLed = new Map<number, number>();
+
+function differences(before: Overview | undefined, after: Overview, time: number): Change[] {
+  const found: Change[] = [];
+  const add = (tone: Tone, text: string): unknown => found.unshift({ time, tone, text });
+  for (const { id, answers } of after.nodes) {
+    const earlier = before?.nodes.find((node) => node.id === id);
+    if (earlier && earlier.answers !== answers) {
+      add(answers ? "good" : "bad", `Node ${id} ${answers ? "answers again" : "stopped answering"}`);
+    }
+  }
+  for (const { id, leader, term } of after.partitions) {
+    const earlier = before?.partitions.find((partition) => partition.id === id);
+    if (earlier && earlier.leader !== leader) {
+      const gap = duration(Math.ceil((time - (lastLed.get(id) ?? time)) / 1000));
+      if (leader) add("info", `Node ${leader} leads partition ${id} in term ${term}, after a gap of at most ${gap}`);
+      else add("warn", `Partition ${id} lost its leader`);
+    }
+    if (leader) lastLed.set(id, time);
+  }
+  return found;
+}
+
+function record(data: Overview): void {
+  const { samples, changes, data: before } = vitals.value;
+  const time = Date.parse(data.time);
+  const { events, consumerGroups } = data;
+  const base = samples.find((sample) => sample.time >= time - RATE_WINDOW_MS && sample.time < time);
+  const sample: Sample = {
+    time,
+    events,
+    connected: data.connectedDevices,
+    fsync: data.fsyncP99Ms,
+    rate:
+      events != null && base?.events != null
+        ? Math.max(0, ((events - base.events) * 1000) / (time - base.time))
+        : undefined,
+    lag: sum(consumerGroups, (group) => group.events),
+  };
+  vitals.set({
+    data,
+    samples: [...samples.filter((kept) => kept.time > time - HISTORY_MS && kept.time < time), sample],
+    changes: [...differences(before, data, time), ...changes].slice(0, KEPT_CHANGES),
+  });
+}
+
+/** Reads the overview of `hub` for as long as the tab is visible. */
+export function useVitalsPolling(hub: string | false | undefined): void {
+  const isVisible = visible.use();
+  useLayoutEffect(() => {
+    if (vitals.value.data?.hub !== hub) vitals.set({ samples: [], changes: [] });
+    if (!hub || !isVisible) return;
+    let isCurrent = true;
+    const run = async (): Promise<void> => {
+      if (!isCurrent) return;
+      await api<Overview>("/admin/overview", { signal: AbortSignal.timeout(TIMEOUT_MS) }).then(
+        (data) => isCurrent && record(data),
+        (error: Failure) => vitals.set({ ...vitals.value, error }),
+      );
+      setTimeout(run, POLL_MS);
+    };
+    run();
+    return () => {
+      isCurrent = false;
+    };
+  }, [hub, isVisible]);
+}

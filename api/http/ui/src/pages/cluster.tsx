@@ -1,0 +1,126 @@
+import type { VNode } from "preact";
+import { bytes, count, milliseconds } from "../core/format";
+import { capitalize } from "../core/http";
+import { type Loaded, useApi } from "../core/load";
+import { withParams } from "../core/location";
+import { isOperator, session } from "../core/session";
+import { vitals } from "../core/vitals";
+import { Icon } from "../parts/icon";
+import { Card, type Content, Empty, ErrorNotice, Facts, Heading, Notice } from "../parts/layout";
+import { type Column, Table } from "../parts/table";
+import { at, badge, code, soft } from "../parts/values";
+import type { ClusterStatus, NodeOverview, NodeStatus, PartitionOverview } from "../schemas";
+
+/** What the hub's overview and the operator's status say of a node. Either may be out of the session's reach. */
+type Node = Partial<NodeOverview & NodeStatus> & { id: number };
+
+const isUp = (node: Node): boolean => Boolean(node.answers ?? node.reachable);
+
+function merge(overview: NodeOverview[] = [], status: NodeStatus[] = []): Node[] {
+  const nodes = new Map<number, Node>();
+  for (const node of [...status, ...overview]) nodes.set(node.id, { ...nodes.get(node.id), ...node });
+  return [...nodes.values()].sort((a, b) => a.id - b.id);
+}
+
+/** The partitions as the operator's status has them, for a session without a hub. */
+const partitionsOf = (status?: ClusterStatus): PartitionOverview[] | undefined =>
+  status?.partitions.map(({ id, leader, term, replicas, copies }) => ({
+    id,
+    leader,
+    term,
+    replicas: replicas.map((node) => ({ node, votes: copies.includes(node) })),
+  }));
+
+function role(partition: PartitionOverview, node: Node): Content {
+  const replica = partition.replicas.find((one) => one.node === node.id);
+  if (!replica) return soft("–");
+  if (!isUp(node)) return badge("down");
+  if (partition.leader === node.id) return badge("leader", "info");
+  return soft([
+    replica.votes ? "Voter" : "Learner",
+    replica.entriesBehind ? ` · ${count(replica.entriesBehind)} behind` : "",
+  ]);
+}
+
+const nodeCard = (node: Node): VNode => (
+  <Card key={node.id} title={`Node ${node.id}`} note={code(node.address)} actions={badge(isUp(node) ? "up" : "down")}>
+    <Facts
+      facts={{
+        Sessions: count(node.connections),
+        "Sync p50": milliseconds(node.fsyncP50Ms),
+        "Sync p99": milliseconds(node.fsyncP99Ms),
+        "Free disk": node.address && bytes(node.freeBytes),
+        Version: node.version ?? node.release ?? "–",
+        "Safe to stop": node.address && (node.needed ? <abbr title={node.needed}>No</abbr> : isUp(node) ? "Yes" : "–"),
+        Zone: node.zone,
+      }}
+    />
+  </Card>
+);
+
+function Changes(): VNode {
+  return (
+    <Card title="Elections and outages" note="Since this tab was opened">
+      <Table
+        label="Elections and outages"
+        rows={{ data: vitals.use().changes }}
+        empty={<Empty title="Nothing has changed">Stop a node, and watch its partitions get new leaders.</Empty>}
+        columns={[
+          ["Time", (row) => at(row.time)],
+          [
+            "Change",
+            ({ tone, text }) => (
+              <span class={`level ${tone}`}>
+                <Icon name={tone} />
+                {text}
+              </span>
+            ),
+            "wide",
+          ],
+        ]}
+      />
+    </Card>
+  );
+}
+
+export function Cluster(): VNode {
+  const overview = vitals.use().data;
+  const { data: status, error } = useApi<ClusterStatus>(
+    isOperator() && withParams("/admin/cluster", { hub: session.value?.hub?.name }),
+    2000,
+  );
+  const nodes = merge(overview?.nodes, status?.nodes);
+  const partitions: Loaded<PartitionOverview[]> = { data: overview?.partitions ?? partitionsOf(status) };
+  const notices = (tone: "bad" | "warn", texts?: string[]): Content =>
+    texts?.map((text) => <Notice key={text} tone={tone} title={capitalize(text)} />);
+  const answeredBy = (overview ?? status)?.answeredBy;
+  return (
+    <>
+      <Heading
+        title="Cluster"
+        note={
+          answeredBy &&
+          `This page comes from node ${answeredBy}.${status?.metaLeader ? ` Node ${status.metaLeader} leads the cluster's settings.` : ""}`
+        }
+      />
+      {!overview && <ErrorNotice error={error} />}
+      <div class="charts nodes">{nodes.map(nodeCard)}</div>
+      {notices("bad", status?.problems)}
+      {notices("warn", status?.notes)}
+      <div class="split even">
+        <Card title="Partitions" note={overview?.hub ?? status?.hub}>
+          <Table
+            label="Partitions"
+            rows={partitions}
+            columns={[
+              ["Partition", (row) => [<b key="id">{row.id} </b>, !row.leader && badge("no leader", "bad")]],
+              ...nodes.map((node): Column<PartitionOverview> => [`Node ${node.id}`, (row) => role(row, node), "even"]),
+              ["Term", (row) => count(row.term), "number minor"],
+            ]}
+          />
+        </Card>
+        {overview && <Changes />}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,73 @@
+import type { VNode } from "preact";
+import { milliseconds } from "../../core/format";
+import { type Failure, send } from "../../core/http";
+import { now } from "../../core/session";
+import { createStore } from "../../core/store";
+import { Field, type Fields, Form, parseJson } from "../../parts/controls";
+import { Card, Empty } from "../../parts/layout";
+import { Table } from "../../parts/table";
+import { at, badge, code } from "../../parts/values";
+import type { DirectMethodResponse } from "../../schemas";
+import type { Subject } from "./subject";
+
+interface Call {
+  path: string;
+  time: number;
+  name: string;
+  took: number;
+  /** The device's own; absent if it did not answer. */
+  status?: number;
+  answer: string;
+}
+
+const KEPT_CALLS = 50;
+
+/** The calls of this tab, the newest first. */
+const calls = createStore<Call[]>([]);
+
+export function Methods({ path }: Subject): VNode {
+  const invoke = async ({ name = "", payload = "", timeout }: Fields): Promise<void> => {
+    const given = payload.trim() || "null";
+    parseJson("The payload", given);
+    // Payload and answer stay text, so that their numbers keep all digits.
+    const body = `{"methodName":${JSON.stringify(name.trim())},"responseTimeoutInSeconds":${JSON.stringify(timeout)},"payload":${given}}`;
+    const time = now();
+    const result = await send(`/api/twins/${path}/methods`, { body }).then(
+      async (response) => {
+        const text = await response.text();
+        const { status }: DirectMethodResponse = JSON.parse(text);
+        return { status, answer: text.replace(/^\{"status":-?\d+,"payload":(.*)\}$/s, "$1") };
+      },
+      (error: Failure) => {
+        if (error.status === 400) throw error;
+        return { answer: error.message };
+      },
+    );
+    calls.set([{ path, time, name, took: now() - time, ...result }, ...calls.value].slice(0, KEPT_CALLS));
+  };
+  return (
+    <div class="split reverse">
+      <Card title="Call a method">
+        <Form submit="Call" onSubmit={invoke}>
+          <Field label="Name" name="name" placeholder="reboot" required />
+          <Field label="Payload, as JSON" name="payload" rows={4} placeholder='{"delay": 5}' />
+          <Field label="Timeout in seconds" name="timeout" defaultValue="30" required />
+        </Form>
+      </Card>
+      <Card title="Answers" note="Since this tab was opened">
+        <Table
+          label="Answers"
+          rows={{ data: calls.use().filter((call) => call.path === path) }}
+          empty={<Empty title="No calls yet">A device answers only while it is connected.</Empty>}
+          columns={[
+            ["Time", (call) => at(call.time), "minor"],
+            ["Method", (call) => call.name],
+            ["Status", ({ status }) => badge(`${status ?? "no answer"}`, (status ?? 400) < 400 ? "good" : "bad")],
+            ["Answer", (call) => code(call.answer), "wide"],
+            ["Took", (call) => milliseconds(call.took), "number minor"],
+          ]}
+        />
+      </Card>
+    </div>
+  );
+}

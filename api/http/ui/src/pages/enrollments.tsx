@@ -1,0 +1,123 @@
+import type { VNode } from "preact";
+import { count, pretty } from "../core/format";
+import { api, ifMatch, PAGE_SIZE, page } from "../core/http";
+import { useApi, usePages } from "../core/load";
+import { encode, type Place, withParams } from "../core/location";
+import { may, session } from "../core/session";
+import { ShowKeys } from "../parts/keys";
+import { type Content, Empty, Facts, Heading, Notice, Tabs } from "../parts/layout";
+import { action, dangerousAction } from "../parts/overlay";
+import { Table } from "../parts/table";
+import { ago, badge, code, device, soft } from "../parts/values";
+import type { Attestation, Enrollment, ProvisioningStatus, RegistrationPage, RegistrationState } from "../schemas";
+
+const assignment = (state?: RegistrationState | null): Content =>
+  state?.assignedHub && state.assignedHub !== session.value?.hub?.name
+    ? `${state.deviceId} at ${state.assignedHub}`
+    : device(state?.deviceId);
+
+const idOf = (row: Enrollment): string => row.enrollmentGroupId ?? row.registrationId ?? "";
+
+function buttons(collection: string, row: Enrollment): Content {
+  const [id, route] = [idOf(row), `/${collection}/${encode(idOf(row))}`];
+  const update = (provisioningStatus: string) => ({
+    method: "PUT",
+    headers: ifMatch(row.etag),
+    body: { ...row, provisioningStatus },
+  });
+  return [
+    row.attestation?.type === "symmetricKey" && (
+      <ShowKeys<Attestation>
+        key="keys"
+        owner={id}
+        path={`${route}/attestationmechanism`}
+        method="POST"
+        keys={(attestation) => attestation.symmetricKey}
+      />
+    ),
+    row.provisioningStatus === "disabled"
+      ? action("Enable", `${id} is enabled`, route, update("enabled"))
+      : dangerousAction("Disable", id, "No device can register with it. Devices that have registered stay.", () =>
+          api(route, update("disabled")),
+        ),
+  ];
+}
+
+const List = ({ collection }: { collection: string }): VNode => (
+  <Table
+    label="Enrollments"
+    rows={usePages(collection, (cursor) => page<Enrollment>(`/${collection}/query`, cursor, "*"), 5000)}
+    rowKey={idOf}
+    detail={(row) => <pre>{pretty(row)}</pre>}
+    empty={
+      <Empty title="Nothing is enrolled here yet" command="roost enrollment --help">
+        An enrolled device registers itself with the key or certificate from its factory.
+      </Empty>
+    }
+    columns={[
+      ["Id", (row) => <b>{idOf(row)}</b>],
+      ["Status", (row) => badge(row.provisioningStatus ?? "enabled")],
+      ["Attestation", (row) => (row.attestation?.type === "x509" ? "X.509" : "Symmetric key"), "minor"],
+      collection === "enrollments" && ["Registration", (row) => badge(row.registrationState?.status ?? "none yet")],
+      collection === "enrollments" && ["Device", (row) => assignment(row.registrationState), "minor"],
+      ["Changed", (row) => ago(row.lastUpdatedDateTimeUtc), "minor"],
+      may("RegistryWrite") && ["Actions", (row) => buttons(collection, row), "actions"],
+    ]}
+  />
+);
+
+const Registrations = (): VNode => (
+  <Table
+    label="Registrations"
+    rows={usePages("registrations", async (after) => {
+      const { registrations, next } = await api<RegistrationPage>(
+        withParams("/admin/provisioning/registrations", { after, max: PAGE_SIZE }),
+      );
+      return { rows: registrations, next };
+    })}
+    empty={<Empty title="No device has registered yet" />}
+    columns={[
+      ["Registration", (row) => <b>{row.registrationId}</b>],
+      ["Status", (row) => badge(row.status ?? "")],
+      ["Device", assignment],
+      ["Group", (row) => row.enrollmentGroupId, "minor"],
+      ["Error", (row) => soft(row.errorMessage), "wide"],
+      ["Updated", (row) => ago(row.lastUpdatedDateTimeUtc), "minor"],
+    ]}
+  />
+);
+
+export function Enrollments({ params: { tab } }: Place): VNode {
+  const { data } = useApi<ProvisioningStatus>("/admin/provisioning", 30_000);
+  return (
+    <>
+      <Heading title="Enrollments" note="Devices that register themselves." />
+      {data?.shadowedBy && (
+        <Notice tone="bad" title={`The hub ${data.shadowedBy} has the same id scope, and gets all its devices`} />
+      )}
+      {data && (
+        <div class="card">
+          <Facts
+            facts={{
+              "Id scope": code(data.idScope),
+              Host: code(data.hostName),
+              Groups: count(data.enrollmentGroups),
+              "Individual enrollments": count(data.enrollments),
+              Registrations: count(data.registrations),
+              "Linked hubs": data.linkedHubs.map((hub) => hub.name + (hub.isValid ? "" : " (link invalid)")).join(", "),
+            }}
+          />
+        </div>
+      )}
+      <Tabs
+        look="tabs"
+        choices={{ "": "Groups", individual: "Individual", registrations: "Registrations" }}
+        current={tab}
+        link={(name) => withParams("#/enrollments", { tab: name })}
+      />
+      <div class="card">
+        {tab === "registrations" ? <Registrations /> : <List collection={tab ? "enrollments" : "enrollmentGroups"} />}
+      </div>
+    </>
+  );
+}

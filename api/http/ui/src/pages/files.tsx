@@ -1,0 +1,86 @@
+import type { VNode } from "preact";
+import { bytes, count, plural } from "../core/format";
+import { api, PAGE_SIZE } from "../core/http";
+import { useApi, usePages } from "../core/load";
+import { encode, type Place, withParams } from "../core/location";
+import { Search } from "../parts/controls";
+import { Empty, Heading, Notice, Stat } from "../parts/layout";
+import { dangerousAction, remove } from "../parts/overlay";
+import { Table } from "../parts/table";
+import { ago, device, meter } from "../parts/values";
+import type { File, FilePage, FileStatus } from "../schemas";
+
+const route = (file: File): string => `/admin/files/${file.name.split("/").map(encode).join("/")}`;
+
+const Totals = ({ objectStore, incompleteReplicas, ...status }: FileStatus): VNode => (
+  <>
+    {status.isDiskFull && <Notice tone="bad" title="New uploads are refused: the disk of a leader is nearly full" />}
+    {objectStore?.failure && (
+      <Notice tone="bad" title={`Copies to ${objectStore.endpoint} fail`}>
+        {objectStore.failure}
+      </Notice>
+    )}
+    {incompleteReplicas.length > 0 && (
+      <Notice tone="warn" title={`${plural(incompleteReplicas.length, "replica")} may lack files`} />
+    )}
+    <div class="stats">
+      <Stat title="Files" value={count(status.files)} />
+      <Stat title="On the nodes" value={bytes(status.localBytes)} note={`of ${bytes(status.maxLocalBytes)}`}>
+        {meter(status.maxLocalBytes, ["info", status.localBytes])}
+      </Stat>
+      <Stat title="Open uploads" value={count(status.openUploads)} />
+      <Stat title="Waiting notifications" value={count(status.notifications)} />
+    </div>
+  </>
+);
+
+export function Files({ params: { prefix = "" } }: Place): VNode {
+  const status = useApi<FileStatus>("/admin/files-status", 5000).data;
+  const rows = usePages(`/${prefix}`, async (after) => {
+    const { value, next } = await api<FilePage>(withParams("/admin/files", { prefix, after, max: PAGE_SIZE }));
+    return { rows: value, next };
+  });
+  return (
+    <>
+      <Heading title="Files" note="Uploads of devices, and firmware for jobs." />
+      {status && <Totals {...status} />}
+      <div class="card">
+        <div class="bar">
+          <Search name="prefix" label="Start of a name, such as a device id" />
+        </div>
+        <Table
+          label="Files"
+          rows={rows}
+          rowKey={(file) => file.name}
+          empty={
+            prefix ? (
+              <Empty title="No file begins with this" />
+            ) : (
+              <Empty title="No files yet" command="roost files put --help" />
+            )
+          }
+          columns={[
+            [
+              "Name",
+              (file) => (
+                <a href={`/ui/api${route(file)}`} download>
+                  {file.name}
+                </a>
+              ),
+              "clip",
+            ],
+            ["Size", (file) => bytes(file.sizeInBytes), "number"],
+            ["Device", (file) => device(file.deviceId), "minor"],
+            ["Changed", (file) => ago(file.lastModified), "minor"],
+            [
+              "Actions",
+              (file) =>
+                dangerousAction("Delete", file.name, "The hub deletes it from all nodes.", () => remove(route(file))),
+              "actions",
+            ],
+          ]}
+        />
+      </div>
+    </>
+  );
+}

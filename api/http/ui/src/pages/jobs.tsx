@@ -1,0 +1,194 @@
+import type { VNode } from "preact";
+import { cell, count, pretty } from "../core/format";
+import { api, page, queryPage, quote } from "../core/http";
+import { useApi, usePages } from "../core/load";
+import { encode, linkWith, type Place } from "../core/location";
+import { Card, type Content, Empty, ErrorNotice, Facts, Heading, Notice, Tabs } from "../parts/layout";
+import { action, dangerousAction } from "../parts/overlay";
+import { Table } from "../parts/table";
+import { ago, badge, code, device, meter, soft, toneOf } from "../parts/values";
+import type { Configuration, Job as Document } from "../schemas";
+
+/** A job with the fields that the OpenAPI document leaves open. */
+type Job = Document & {
+  deviceJobStatistics: Record<`${"device" | "succeeded" | "failed" | "running" | "pending" | "canceled"}Count`, number>;
+  rolloutStatus: { state: string; wave: number; reason: string | null };
+  rollout?: { waves?: (string | number)[]; ratePerMinute?: number };
+};
+
+/** A row of `devices.jobs`. */
+interface Outcome {
+  deviceId: string;
+  status: string;
+  attempts?: number;
+  wave?: number;
+  lastUpdatedDateTimeUtc?: string;
+  error?: { code: string; description?: string };
+}
+
+const REFRESH_MS = 1000;
+
+const isActive = (job: Job): boolean => job.status === "queued" || job.status === "running";
+
+function state(job: Job): VNode {
+  if (job.status === "completed" && job.deviceJobStatistics.failedCount)
+    return badge("completed with failures", "warn");
+  return badge(job.status === "running" ? job.rolloutStatus.state : job.status);
+}
+
+const progress = ({ deviceJobStatistics: counts }: Job): VNode =>
+  meter(
+    counts.deviceCount,
+    ["good", counts.succeededCount],
+    ["bad", counts.failedCount],
+    ["info", counts.runningCount],
+  );
+
+const task = ({ cloudToDeviceMethod: method }: Job): string => (method ? `Call ${method.methodName}` : "Update twins");
+
+function Outcomes({ id, status }: { id: string; status?: string }): VNode {
+  const query = `SELECT * FROM devices.jobs WHERE jobId = ${quote(id)}${status ? ` AND status = ${quote(status)}` : ""}`;
+  const choices = { "": "All", failed: "Failed", running: "Running", completed: "Completed", pending: "Pending" };
+  return (
+    <Card
+      title="Devices"
+      actions={<Tabs look="chips" choices={choices} current={status} link={(chosen) => linkWith({ status: chosen })} />}
+    >
+      <Table
+        label="Outcomes"
+        rows={usePages(query, (cursor) => queryPage<Outcome>(query, cursor), 2 * REFRESH_MS)}
+        rowKey={(row) => row.deviceId}
+        detail={(row) => <pre>{pretty(row)}</pre>}
+        empty={<Empty title="No device has this status" />}
+        columns={[
+          ["Device", (row) => device(row.deviceId)],
+          ["Status", (row) => badge(row.status)],
+          ["Error", ({ error }) => error && [error.code, " ", soft(error.description)], "clip"],
+          ["Updated", (row) => ago(row.lastUpdatedDateTimeUtc), "minor"],
+          ["Wave", (row) => row.wave, "number minor"],
+          ["Attempts", (row) => row.attempts, "number minor"],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Progress({ job }: { job: Job }): VNode {
+  const { deviceJobStatistics: counts, rollout, rolloutStatus } = job;
+  const wave = (size: string | number, index: number): VNode => {
+    const ahead = index + 1 - rolloutStatus.wave;
+    const word = ahead > 0 ? "to come" : ahead ? "done" : job.status === "cancelled" ? job.status : rolloutStatus.state;
+    return badge(`Wave ${index + 1} · ${size} · ${word}`, toneOf(word));
+  };
+  const number = (tone: string, value: number): VNode => <b class={value ? `big ${tone}` : "big"}>{count(value)}</b>;
+  return (
+    <div class="card">
+      <Facts
+        facts={{
+          Devices: number("", counts.deviceCount),
+          Succeeded: number("good", counts.succeededCount),
+          Failed: number("bad", counts.failedCount),
+          Running: number("info", counts.runningCount),
+          Pending: number("", counts.pendingCount),
+          Cancelled: counts.canceledCount > 0 && number("", counts.canceledCount),
+        }}
+      />
+      <div class="stack inset">
+        {progress(job)}
+        {rollout?.waves && <div class="row">{rollout.waves.map(wave)}</div>}
+      </div>
+      <Facts
+        facts={{
+          Targets: code(job.queryCondition ?? (job.retryOf ? `failures of ${job.retryOf}` : "a list of ids")),
+          [task(job)]: code(cell(job.cloudToDeviceMethod ? job.cloudToDeviceMethod.payload : job.updateTwin)),
+          Rate: rollout?.ratePerMinute && `${count(rollout.ratePerMinute)} a minute`,
+          Start: ago(job.startTime),
+          End: job.endTime && ago(job.endTime),
+        }}
+      />
+    </div>
+  );
+}
+
+function Detail({ id, status }: { id: string; status?: string }): Content {
+  const route = `/jobs/v2/${encode(id)}`;
+  const { data, error } = useApi<Job>(route, REFRESH_MS);
+  // An import or export job has no counts.
+  const job = data?.deviceJobStatistics && data;
+  const cancel = (): Promise<unknown> => api(`${route}/cancel`, { method: "POST" });
+  const actions = job &&
+    isActive(job) && [
+      job.rolloutStatus.state === "paused"
+        ? action("Resume", "The job goes on", `${route}/resume`)
+        : action("Pause", "The job is paused", `${route}/pause`),
+      dangerousAction("Cancel", id, "No further device starts. What is done is not undone.", cancel),
+    ];
+  const reason = job?.rolloutStatus.reason ?? job?.failureReason;
+  return (
+    <>
+      <div class="crumbs soft">
+        <a href="#/jobs">Jobs and rollouts</a> /
+      </div>
+      <Heading title={id} actions={actions}>
+        {job && state(job)}
+      </Heading>
+      <ErrorNotice error={error} />
+      {reason && <Notice tone="warn" title={reason} />}
+      {job && [<Progress key="progress" job={job} />, <Outcomes key="outcomes" id={id} status={status} />]}
+    </>
+  );
+}
+
+const Configurations = (): VNode => (
+  <Card title="Configurations" note="Desired properties for every twin that matches, also in future">
+    <Table
+      label="Configurations"
+      rows={useApi<Configuration[]>("/configurations", 10 * REFRESH_MS)}
+      rowKey={(row) => row.id}
+      detail={(row) => <pre>{pretty(row)}</pre>}
+      empty={<Empty title="No configurations" command="roost configuration --help" />}
+      columns={[
+        ["Configuration", (row) => row.id],
+        ["Target", (row) => code(row.targetCondition), "clip"],
+        ["Priority", (row) => row.priority, "number minor"],
+        ["Changed", (row) => ago(row.lastUpdatedTimeUtc), "minor"],
+      ]}
+    />
+  </Card>
+);
+
+const List = (): VNode => (
+  <>
+    <Heading title="Jobs and rollouts" note="Twin updates and method calls for many devices." />
+    <Card title="Jobs">
+      <Table
+        label="Jobs"
+        rows={usePages("jobs", (cursor) => page<Job>("/jobs/v2/query", cursor), 2 * REFRESH_MS)}
+        rowKey={(job) => job.jobId}
+        empty={
+          <Empty
+            title="No jobs yet"
+            command={`roost job create slow-down --where '*' --desired '{"interval":60}' --waves 10%,100%`}
+          />
+        }
+        columns={[
+          ["Job", (job) => <a href={`#/jobs/${encode(job.jobId)}`}>{job.jobId}</a>],
+          ["Status", state],
+          ["Progress", progress, "wide minor"],
+          [
+            "Succeeded",
+            ({ deviceJobStatistics: counts }) => `${count(counts.succeededCount)} of ${count(counts.deviceCount)}`,
+            "number",
+          ],
+          ["Failed", (job) => count(job.deviceJobStatistics.failedCount), "number"],
+          ["Task", (job) => soft(task(job)), "minor"],
+          ["Start", (job) => ago(job.startTime), "minor"],
+        ]}
+      />
+    </Card>
+    <Configurations />
+  </>
+);
+
+export const Jobs = ({ segments: [, id], params }: Place): VNode =>
+  id ? <Detail id={id} status={params.status} /> : <List />;

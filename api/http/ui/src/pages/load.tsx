@@ -1,0 +1,106 @@
+// Consumer lag and throttling.
+import type { VNode } from "preact";
+import { count, duration, plural, sum } from "../core/format";
+import { capitalize } from "../core/http";
+import { part, useApi } from "../core/load";
+import { LAG_WARNING_SECONDS } from "../core/problems";
+import { may } from "../core/session";
+import { vitals } from "../core/vitals";
+import { Card, Empty, Heading, Notice } from "../parts/layout";
+import { Table } from "../parts/table";
+import { ago, badge, meter, soft } from "../parts/values";
+import type { ConsumerGroupLag, ConsumerLag, ThrottleOverview } from "../schemas";
+
+const BASES = { checkpoint: "Checkpoint", reader: "Slowest reader", departed: "Last reader" };
+
+function lagState({ events, ageSeconds }: ConsumerGroupLag): VNode {
+  if (events == null) return badge("no reader yet");
+  return (ageSeconds ?? 0) >= LAG_WARNING_SECONDS
+    ? badge("behind", "warn")
+    : events
+      ? badge("recent", "info")
+      : badge("caught up", "good");
+}
+
+const partitions = ({ name, partitions: data }: ConsumerGroupLag): VNode => (
+  <Table
+    label={`Partitions of ${name}`}
+    rows={{ data }}
+    empty={<Empty title="The hub knows no position of this group" />}
+    columns={[
+      ["Partition", (row) => row.partition],
+      ["Position of", (row) => BASES[row.basis]],
+      ["Updated", (row) => ago(row.updatedTime), "minor"],
+      ["Next event", (row) => count(row.nextSequenceNumber), "number minor"],
+      ["Unread", (row) => count(row.events), "number"],
+      ["Oldest", (row) => duration(row.ageSeconds), "number"],
+    ]}
+  />
+);
+
+function Lag(): VNode {
+  const lag = useApi<ConsumerLag>("/messages/events/lag", 2000);
+  const missing = lag.data?.unavailableNodes ?? [];
+  return (
+    <Card title="Consumer groups" note="Open one for its partitions">
+      {missing.length > 0 && (
+        <Notice tone="warn" title={`The readers at ${plural(missing.length, "node")} without an answer are missing`} />
+      )}
+      <Table
+        label="Consumer groups"
+        rows={part(lag, (all) => all.consumerGroups)}
+        rowKey={(group) => group.name}
+        detail={partitions}
+        columns={[
+          ["Group", (group) => <b>{group.name}</b>],
+          ["State", lagState, "wide"],
+          ["Unread", (group) => count(group.events), "number"],
+          ["Oldest", (group) => duration(group.ageSeconds), "number"],
+          ["Expired unread", (group) => count(sum(group.partitions, (row) => row.expiredEvents)), "number minor"],
+          ["Readers", (group) => sum(group.partitions, (row) => row.readers), "number minor"],
+        ]}
+      />
+    </Card>
+  );
+}
+
+const isOver = (row: ThrottleOverview): boolean => row.demand > row.limit;
+
+const Limits = (): VNode => (
+  <Card title="Rate limits" note="Operations a second, over all nodes">
+    <Table
+      label="Rate limits"
+      rows={part(vitals.use(), (overview) => overview.throttles)}
+      empty={
+        <Empty title="This hub has no rate limits" command="roost hub set --help">
+          A limit keeps one device or team from starving the rest.
+        </Empty>
+      }
+      columns={[
+        ["Class", (row) => <b>{capitalize(row.class)}</b>],
+        [
+          "State",
+          (row) =>
+            isOver(row)
+              ? badge(row.enforced ? "throttling" : "over, only counted", "warn")
+              : badge(row.enforced ? "enforced" : "only counted"),
+        ],
+        [
+          "Use",
+          (row) => meter(Math.max(row.limit, row.demand), [isOver(row) ? "warn" : "info", row.demand]),
+          "wide minor",
+        ],
+        ["Demand", (row) => count(row.demand), "number"],
+        ["Limit", (row) => soft(count(row.limit)), "number"],
+      ]}
+    />
+  </Card>
+);
+
+export const Load = (): VNode => (
+  <>
+    <Heading title="Lag and limits" note="Whether readers keep up, and whether clients are slowed down." />
+    {may("ServiceConnect") && <Lag />}
+    {may("RegistryRead") && <Limits />}
+  </>
+);

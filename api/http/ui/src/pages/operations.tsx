@@ -1,0 +1,41 @@
+import type { VNode } from "preact";
+import type { Place } from "../core/location";
+import { Search, Select } from "../parts/controls";
+import { operationColumns, useFeed } from "../parts/feed";
+import { Empty, Heading } from "../parts/layout";
+import { flags, LiveList } from "../parts/live-list";
+
+const CATEGORIES =
+  "Administrative Connections DeviceTelemetry C2DCommands DeviceIdentityOperations D2CTwinOperations C2DTwinOperations TwinQueries DirectMethods JobsOperations Configurations FileUploadOperations Routes DeviceStreams Provisioning".split(
+    " ",
+  );
+
+export function Operations({ params: { device, category, level, text } }: Place): VNode {
+  const stream = useFeed({ device, category, level, text, last: 200 });
+  const empty = <Empty title="No operation matches">New ones appear here as they happen.</Empty>;
+  return (
+    <>
+      <Heading title="Operations" note="Connections, refusals and changes, from all nodes." />
+      <LiveList
+        label="Operations"
+        stream={stream}
+        columns={operationColumns(true)}
+        empty={empty}
+        command={`roost events${flags({ device, category, level, text })}`}
+      >
+        <Search name="device" label="Device id" />
+        <Search name="text" label="Text" />
+        <Select
+          name="category"
+          label="Category"
+          choices={{ "": "All categories", ...Object.fromEntries(CATEGORIES.map((name) => [name, name])) }}
+        />
+        <Select
+          name="level"
+          label="Level"
+          choices={{ "": "All levels", Warning: "Warnings and errors", Error: "Errors" }}
+        />
+      </LiveList>
+    </>
+  );
+}

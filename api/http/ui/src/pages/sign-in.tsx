@@ -1,0 +1,47 @@
+import type { VNode } from "preact";
+import { signIn, signInProblem } from "../core/session";
+import { Form } from "../parts/controls";
+import { Icon } from "../parts/icon";
+import { ErrorNotice } from "../parts/layout";
+
+/** The field has no name, so that no submission of the form can carry the key. */
+export function SignInForm({ label }: { label: string }): VNode {
+  const submit = (): Promise<void> => {
+    signInProblem.set("");
+    return signIn((document.getElementById("secret") as HTMLInputElement).value);
+  };
+  return (
+    <Form submit="Sign in" onSubmit={submit}>
+      <label>
+        {label}
+        <input
+          id="secret"
+          type="password"
+          required
+          autocomplete="current-password"
+          placeholder="HostName=…;SharedAccessKeyName=…"
+        />
+      </label>
+    </Form>
+  );
+}
+
+export function SignIn(): VNode {
+  const problem = signInProblem.use();
+  return (
+    <main class="entrance">
+      <div class="brand">
+        <Icon name="roost" />
+        <h1>Sign in to Roost</h1>
+      </div>
+      <div class="card stack">
+        {problem && <ErrorNotice error={new Error(problem)} />}
+        <SignInForm label="Connection string of a policy" />
+      </div>
+      <p class="soft">
+        The key stays in this browser, where it signs a token. For a link that signs in, run{" "}
+        <code>roost dashboard</code>.
+      </p>
+    </main>
+  );
+}

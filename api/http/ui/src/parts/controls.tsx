@@ -1,0 +1,128 @@
+// Buttons, forms and filters.
+import type { VNode } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { Failure } from "../core/http";
+import { changes } from "../core/load";
+import { place, setParams } from "../core/location";
+import { type Content, ErrorNotice } from "./layout";
+
+interface ButtonProps {
+  /** Without it the button is disabled. */
+  onClick?: () => unknown;
+  look?: string;
+  /** The name of a button that shows only an icon. */
+  label?: string;
+  children: Content;
+}
+
+export const Button = ({ onClick, look = "", label, children }: ButtonProps): VNode => (
+  <button type="button" class={`button ${look}`} disabled={!onClick} onClick={onClick} aria-label={label} title={label}>
+    {children}
+  </button>
+);
+
+export type Fields = Record<string, string>;
+
+interface FormProps {
+  submit: string;
+  look?: string;
+  /** A failure stands in the form. After a success all that is shown is read again. */
+  onSubmit: (fields: Fields) => Promise<unknown>;
+  /** Further buttons. */
+  actions?: Content;
+  children?: Content;
+}
+
+export function Form({ submit, look = "primary", onSubmit, actions, children }: FormProps): VNode {
+  const [state, setState] = useState<{ isBusy?: boolean; error?: Error }>({});
+  const run = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault();
+    if (state.isBusy) return;
+    setState({ isBusy: true });
+    try {
+      await onSubmit(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Fields);
+      setState({});
+      changes.set(changes.value + 1);
+    } catch (error) {
+      setState({ error: error as Error });
+    }
+  };
+  return (
+    <form class="stack" method="post" onSubmit={run} spellcheck={false} autocapitalize="off">
+      {children}
+      <ErrorNotice error={state.error} />
+      <div class="row end">
+        {actions}
+        <button type="submit" class={`button ${look}`} aria-disabled={state.isBusy}>
+          {submit}
+        </button>
+      </div>
+    </form>
+  );
+}
+
+interface FieldProps {
+  label: string;
+  name: string;
+  placeholder?: string;
+  defaultValue?: string;
+  required?: boolean;
+  /** Makes it a text area. */
+  rows?: number;
+}
+
+export const Field = ({ label, ...field }: FieldProps): VNode => (
+  // biome-ignore lint/a11y/noLabelWithoutControl: both branches are controls
+  <label>
+    {label}
+    {field.rows ? <textarea {...field} /> : <input autocomplete="off" {...field} />}
+  </label>
+);
+
+/** Reads what the user has typed as JSON; the failure names the field. */
+export function parseJson(name: string, text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new Failure(`${name} is not JSON: ${(error as Error).message}`);
+  }
+}
+
+const TYPING_PAUSE_MS = 300;
+
+/** A text filter that lives in the page's address. */
+export function Search({ name, label }: { name: string; label: string }): VNode {
+  const applied = place.use().params[name] ?? "";
+  const [text, setText] = useState(applied);
+  useLayoutEffect(() => setText((typed) => (typed.trim() === applied ? typed : applied)), [applied]);
+  useLayoutEffect(() => {
+    const timer = setTimeout(() => text.trim() !== applied && setParams({ [name]: text.trim() }), TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return (
+    <input
+      type="search"
+      class="grow"
+      spellcheck={false}
+      aria-label={label}
+      placeholder={label}
+      value={text}
+      onInput={(event) => setText(event.currentTarget.value)}
+    />
+  );
+}
+
+/** A choice that lives in the page's address. `choices` has the labels by value. */
+export const Select = ({ name, label, choices }: { name: string; label: string; choices: Fields }): VNode => (
+  <select
+    aria-label={label}
+    value={place.use().params[name] ?? ""}
+    onChange={(event) => setParams({ [name]: event.currentTarget.value })}
+  >
+    {Object.entries(choices).map(([value, text]) => (
+      <option key={value} value={value}>
+        {text}
+      </option>
+    ))}
+  </select>
+);

@@ -1,0 +1,38 @@
+// The feed of operations as rows.
+import { count, ending, words } from "../core/format";
+import { capitalize } from "../core/http";
+import { type Params, withParams } from "../core/location";
+import { STREAM_RATE, type Stream, useStream } from "../core/stream";
+import type { Operation } from "../schemas";
+import { Icon } from "./icon";
+import type { Content } from "./layout";
+import type { Column } from "./table";
+import { at, device, soft, toneOf } from "./values";
+
+export const useFeed = (params: Params): Stream<Operation> =>
+  useStream(withParams("/admin/events", { rate: STREAM_RATE, ...params }));
+
+function title({ level, operation, suppressed }: Operation): Content {
+  const tone = level === "Information" ? "info" : toneOf(level);
+  return (
+    <span class={`level ${tone}`}>
+      <Icon name={tone} />
+      <span class="hidden">{level}: </span>
+      {capitalize(words(operation))}
+      {suppressed > 0 && soft(`and ${count(suppressed)} more`)}
+    </span>
+  );
+}
+
+const detail = ({ reason, properties: { name, details, by }, protocol, peer }: Operation): string =>
+  [name, details, reason && ending(reason), by && `by ${by}`].filter(Boolean).join(" · ") ||
+  [protocol, peer].filter(Boolean).join(" from ");
+
+export const operationColumns = (hasDevice: boolean, isBrief?: boolean): (Column<Operation> | false)[] => [
+  ["Time", (row) => at(row.time)],
+  ["Operation", title],
+  hasDevice && ["Device", (row) => device(row.deviceId, row.moduleId)],
+  ["Details", (row) => soft(detail(row)), isBrief ? "clip minor" : "clip"],
+  !isBrief && ["Category", (row) => soft(row.category), "minor"],
+  !isBrief && ["Node", (row) => row.node, "number minor"],
+];

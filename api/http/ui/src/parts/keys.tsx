@@ -1,0 +1,44 @@
+import type { VNode } from "preact";
+import { api } from "../core/http";
+import { may, session } from "../core/session";
+import type { SymmetricKey } from "../schemas";
+import { Button } from "./controls";
+import type { Content } from "./layout";
+import { ask, closeDialog, copyButton, dialog, show } from "./overlay";
+
+const SHOWN_SECONDS = 30;
+
+interface Props<T> {
+  owner: string;
+  path: string;
+  method?: string;
+  keys: (document: T) => SymmetricKey | null | undefined;
+  /** The fields of a connection string between its host and its key. Without them only the keys are shown. */
+  subject?: string;
+}
+
+/** Shows keys after a confirmation, for a short time. The node records that it gave them. */
+export function ShowKeys<T>({ owner, path, method, keys, subject }: Props<T>): Content {
+  const line = (name: string, key?: string | null): VNode => {
+    const text = subject ? `HostName=${session.value?.hub?.host};${subject};SharedAccessKey=${key}` : `${key}`;
+    return (
+      <div class="secret">
+        <strong class="grow">{`${name} ${subject ? "connection string" : "key"}`}</strong>
+        {copyButton("Copy", () => text)}
+        <pre>{text}</pre>
+      </div>
+    );
+  };
+  const reveal = async (): Promise<void> => {
+    const pair = keys(await api<T>(path, { method, headers: { "roost-show-keys": "true" } }));
+    show(`Keys of ${owner}`, [line("Primary", pair?.primaryKey), line("Secondary", pair?.secondaryKey)]);
+    const shown = dialog.value;
+    setTimeout(() => dialog.value === shown && closeDialog(), SHOWN_SECONDS * 1000);
+  };
+  const warning = <p>They stay on the screen for {SHOWN_SECONDS} seconds, and the hub records that they were shown.</p>;
+  return (
+    may("RegistryWrite") && (
+      <Button onClick={() => ask(`Show the keys of ${owner}?`, warning, "Show", reveal)}>Show keys</Button>
+    )
+  );
+}

@@ -1,0 +1,119 @@
+// The dialog and the toast, of which there is one each.
+import type { VNode } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { api, type Options } from "../core/http";
+import { changes } from "../core/load";
+import { createStore } from "../core/store";
+import type { Tone } from "../core/vitals";
+import { Button, type Fields, Form } from "./controls";
+import { type Content, Notice } from "./layout";
+
+const TOAST_MS = 6000;
+
+export const dialog = createStore<{ title: string; content: Content } | undefined>(undefined);
+const toast = createStore<{ tone: Tone; title: string } | undefined>(undefined);
+
+export const closeDialog = (): void => dialog.set(undefined);
+addEventListener("hashchange", closeDialog);
+
+export function notify(title: string, tone: Tone = "good"): void {
+  const shown = { title, tone };
+  toast.set(shown);
+  setTimeout(() => toast.value === shown && toast.set(undefined), TOAST_MS);
+}
+
+export const notifyFailure = (error: Error): void => notify(error.message, "bad");
+
+export function show(title: string, content: Content): void {
+  dialog.set({
+    title,
+    content: (
+      <div class="stack">
+        {content}
+        <div class="row end">
+          <Button onClick={closeDialog}>Close</Button>
+        </div>
+      </div>
+    ),
+  });
+}
+
+/** Asks before `run`. A failure stands in the dialog; a success closes it, unless `run` has opened another. */
+export function ask(
+  title: string,
+  body: Content,
+  submit: string,
+  run: (fields: Fields) => Promise<unknown>,
+  look?: string,
+): void {
+  const onSubmit = async (fields: Fields): Promise<void> => {
+    await run(fields);
+    if (dialog.value === asked) closeDialog();
+  };
+  const content = (
+    <Form
+      key={title}
+      submit={submit}
+      look={look}
+      onSubmit={onSubmit}
+      actions={<Button onClick={closeDialog}>Back</Button>}
+    >
+      {body}
+    </Form>
+  );
+  const asked = { title, content };
+  dialog.set(asked);
+}
+
+/** A button for a change that is easily undone. */
+export function action(label: string, done: string, path: string, options: Options = { method: "POST" }): VNode {
+  const run = (): unknown =>
+    api(path, options).then(() => {
+      notify(done);
+      changes.set(changes.value + 1);
+    }, notifyFailure);
+  return <Button onClick={run}>{label}</Button>;
+}
+
+/** A button for a change that the user must confirm. */
+export function dangerousAction(
+  label: string,
+  subject: string,
+  consequence: string,
+  run: () => Promise<unknown>,
+): VNode {
+  const confirm = (): void => ask(`${label} ${subject}?`, <p>{consequence}</p>, label, run, "destroy");
+  return (
+    <Button look="danger" onClick={confirm}>
+      {label}
+    </Button>
+  );
+}
+
+export const remove = (path: string): Promise<unknown> => api(path, { method: "DELETE" });
+
+export const copyButton = (label: string, text: () => string): VNode => (
+  <Button onClick={() => navigator.clipboard.writeText(text()).then(() => notify("Copied"), notifyFailure)}>
+    {label}
+  </Button>
+);
+
+export function Overlays(): VNode {
+  const [open, message] = [dialog.use(), toast.use()];
+  const element = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    element.current?.close();
+    if (open) element.current?.showModal();
+  }, [open]);
+  return (
+    <>
+      <dialog ref={element} aria-labelledby="dialog-title" onClose={() => element.current?.open || closeDialog()}>
+        <h2 id="dialog-title">{open?.title}</h2>
+        {open?.content}
+      </dialog>
+      <div class="toast" role="status">
+        {message && <Notice {...message} />}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,161 @@
+// Measures the dashboard on a new hub of three nodes with 100,000 devices: the time to each page's first content, the
+// processor time that an open page costs its node, PUBACK beside ten live pages, and how soon a dead node shows.
+//
+//   NODE_PATH=$(scripts/node-env.sh api/http/ui) node benches/dashboard.js FOLDER_OF_BINARIES [DEVICES]
+"use strict";
+
+const { execFile, spawn } = require("node:child_process");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const os = require("node:os");
+const path = require("node:path");
+const { setTimeout: delay } = require("node:timers/promises");
+const { promisify } = require("node:util");
+const { chromium } = require("playwright-core");
+
+/** @typedef {import("playwright-core").Page} Page */
+/** @typedef {{ pid: number, dashboard: string }} DevNode */
+
+const binary = path.resolve(process.argv[2] ?? ".", "roost");
+const DEVICES = Number(process.argv[3] ?? 100_000);
+const PAGES = [
+  ..."overview devices devices?q=device-0500 devices?filter=connected devices/device-000001 devices/device-000001/twin".split(
+    " ",
+  ),
+  ..."queries?q=SELECT%20*%20FROM%20devices jobs enrollments tunnels live routes load files operations cluster hubs access".split(
+    " ",
+  ),
+];
+const WATCHED_PAGES = ["overview", "devices", "devices?filter=connected", "devices/device-000001", "cluster"];
+const LOADS_PER_PAGE = 5;
+const WATCH_SECONDS = 20;
+const SENDERS = 100;
+const LIVE_PAGES = 10;
+
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), "roost-dashboard-"));
+const data = path.join(folder, "hub");
+const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ROOST_")));
+
+/** @type {(...words: string[]) => Promise<string>} */
+const roost = async (...words) =>
+  (await promisify(execFile)(binary, [...words, "--data", data], { env })).stdout.trim();
+
+/** @type {(values: number[]) => number} */
+const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1];
+
+/** @type {(page: Page, url: string) => Promise<number>} */
+async function firstContent(page, url) {
+  await page.goto("about:blank");
+  await page.goto(url, { waitUntil: "commit" });
+  const shown = "document.querySelector('main tbody tr, main .empty:not(.loading)') && performance.now()";
+  return Number(await (await page.waitForFunction(shown)).jsonValue());
+}
+
+/** The share of a core, in percent, that a process uses for a while. @type {(pid: number) => Promise<number>} */
+async function processorShare(pid) {
+  // User and system time, in hundredths of a second.
+  const ticks = () => {
+    const fields = fs.readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ");
+    return Number(fields[11]) + Number(fields[12]);
+  };
+  const before = ticks();
+  await delay(WATCH_SECONDS * 1000);
+  return (ticks() - before) / WATCH_SECONDS;
+}
+
+/**
+ * Makes the requests of a page of live telemetry. A browser on the same cores would be measured instead of the node.
+ * @type {(url: string, cookie: string, signal: AbortSignal) => Promise<void>}
+ */
+async function livePage(url, cookie, signal) {
+  /** @type {(route: string, accept: string) => Promise<void>} */
+  const read = async (route, accept) => {
+    const response = await fetch(`${url}/ui/api${route}`, { headers: { cookie, accept }, signal });
+    if (!response.ok) throw new Error(`${route}: ${response.status}`);
+    await response.body?.pipeTo(new WritableStream());
+  };
+  const poll = async () => {
+    for (;;) await read("/admin/overview", "*/*").then(() => delay(600));
+  };
+  await Promise.all([read("/messages/events/merged?rate=50", "text/event-stream"), poll()]).catch((error) => {
+    if (!signal.aborted) throw error;
+  });
+}
+
+/** @type {(url: string, cookie: string) => Promise<void>} */
+async function acknowledgements(url, cookie) {
+  /** @type {(rate: string) => Promise<{ acknowledged_per_second: number, p50_ms: number, p99_ms: number }>} */
+  const simulate = async (rate) =>
+    JSON.parse(await roost("simulate", "--devices", `${SENDERS}`, "--rate", rate, "--duration", "10s", "--json"));
+  const half = Math.max(1, Math.round((await simulate("max")).acknowledged_per_second / 2 / SENDERS));
+  for (const pages of [0, LIVE_PAGES, 0, LIVE_PAGES]) {
+    const controller = new AbortController();
+    const open = Array.from({ length: pages }, () => livePage(url, cookie, controller.signal));
+    const { p50_ms, p99_ms } = await simulate(`${half}`);
+    controller.abort();
+    await Promise.all(open);
+    console.log(
+      `PUBACK at ${half * SENDERS}/s (half of the peak), ${pages} live pages: p50 ${p50_ms} ms, p99 ${p99_ms} ms`,
+    );
+  }
+}
+
+/** @type {(page: Page, nodes: DevNode[]) => Promise<void>} */
+async function measure(page, [first, , third]) {
+  await page.goto(await roost("dashboard"));
+  await page.getByText("Connected devices").waitFor();
+  for (const place of PAGES) {
+    const times = [];
+    while (times.length < LOADS_PER_PAGE) times.push(await firstContent(page, `${first.dashboard}/#/${place}`));
+    console.log(
+      `first content of ${place}: median ${median(times).toFixed(0)} ms, longest ${Math.max(...times).toFixed(0)} ms`,
+    );
+  }
+  await page.goto("about:blank");
+  const idle = await processorShare(first.pid);
+  console.log(`node without a page: ${idle.toFixed(1)} % of a core`);
+  for (const place of WATCHED_PAGES) {
+    await firstContent(page, `${first.dashboard}/#/${place}`);
+    console.log(`open page ${place}: ${((await processorShare(first.pid)) - idle).toFixed(1)} % of a core more`);
+  }
+  await page.goto("about:blank");
+  const [{ name, value }] = await page.context().cookies();
+  await acknowledgements(first.dashboard, `${name}=${value}`);
+  await firstContent(page, `${first.dashboard}/#/overview`);
+  const killed = performance.now();
+  process.kill(third.pid, "SIGKILL");
+  await page.waitForFunction("document.body.textContent.includes('Node 3 does not answer')");
+  console.log(`a killed node shows after ${(performance.now() - killed).toFixed(0)} ms`);
+}
+
+async function main() {
+  const devices = path.join(folder, "devices.jsonl");
+  const lines = Array.from({ length: DEVICES }, (_, number) =>
+    JSON.stringify({ id: `device-${`${number}`.padStart(6, "0")}`, tags: { site: `site-${number % 100}` } }),
+  );
+  fs.writeFileSync(devices, lines.join("\n"));
+  const words = ["dev", "--data", data, "--first-address", "127.0.85.1", "--devices", devices, "--until-stdin-closes"];
+  const dev = spawn(binary, words, { env, stdio: ["pipe", "ignore", "inherit"] });
+  const exited = once(dev, "exit");
+  try {
+    const manifest = path.join(data, "dev.json");
+    while (!fs.existsSync(manifest)) {
+      if (dev.exitCode !== null) throw new Error("roost dev has exited");
+      await delay(200);
+    }
+    const executablePath = (process.env.PATH ?? "")
+      .split(path.delimiter)
+      .map((place) => path.join(place, "chromium"))
+      .find(fs.existsSync);
+    const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server"] });
+    // The policy forbids the expressions that wait for content.
+    const page = await browser.newPage({ bypassCSP: true });
+    await measure(page, JSON.parse(fs.readFileSync(manifest, "utf8")).nodes).finally(() => browser.close());
+  } finally {
+    dev.stdin.end();
+    await exited;
+    fs.rmSync(folder, { recursive: true });
+  }
+}
+
+main();
