@@ -1,31 +1,37 @@
 //! `roost monitor-events`
 //!
-//! One reader per partition, each on its own stream of server-sent events; their events meet in one
-//! bounded queue in front of the printer, so a slow terminal slows the readers down.
+//! The node merges and filters the partitions. Where it cannot, each partition has a reader and a stream of its own.
+//! Events pass one bounded queue in front of the printer, so a slow terminal slows the readers down.
 
+mod merged;
 mod partition;
 mod render;
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
-use roost_model::DeviceId;
+use roost_model::{DeviceId, MessageSource};
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::sync::mpsc;
 
 use self::partition::{PartitionReader, Start};
 use self::render::Renderer;
 use crate::client::cli::input::device_id;
-use crate::client::service::{ServiceClient, TargetArgs};
+use crate::client::service::{Follower, ServiceClient, TargetArgs};
 use crate::output::{Paint, json, tell};
 
 /// Events that may wait for the printer.
 const QUEUE: usize = 256;
+/// The most devices, and bytes of text, that a node filters by.
+const MAX_SERVER_DEVICES: usize = 100;
+const MAX_SERVER_TEXT_BYTES: usize = 256;
 
 const EXAMPLES: &str = "\
 Examples:
   roost monitor-events                           what devices send from now on
   roost monitor-events --from earliest           everything that is still kept, then what comes
   roost monitor-events --device thermostat-1 --device thermostat-2
+  roost monitor-events --source Telemetry --text overheated
   roost monitor-events --json | jq .bodyText
   roost monitor-events --from earliest --count 100 --json > first-hundred.jsonl
 
@@ -46,6 +52,14 @@ pub(super) struct MonitorEventsArgs {
     /// Only this partition; may be given again
     #[arg(long, value_name = "NUMBER")]
     partition: Vec<u16>,
+
+    /// Only events of this source, such as Telemetry or twinChangeEvents; may be given again
+    #[arg(long, value_name = "NAME", value_parser = source)]
+    source: Vec<MessageSource>,
+
+    /// Only events whose body, or an application property as name=value, contains this text, in any case
+    #[arg(long)]
+    text: Option<String>,
 
     /// Print each event as one line of JSON
     #[arg(long)]
@@ -99,34 +113,76 @@ impl MonitorEventsArgs {
                 known.len()
             );
         }
-        let (sender, receiver) = mpsc::channel(QUEUE);
-        let mut readers = tokio::task::JoinSet::new();
-        for partition in stream.partitions {
-            let number = partition.partition;
-            if !self.partition.is_empty() && !self.partition.contains(&number) {
-                continue;
-            }
-            // "Latest" is fixed now: what arrives while a stream is being opened is not missed.
-            let start = match (
-                self.from,
-                u64::try_from(partition.last_enqueued_sequence_number),
-            ) {
-                (From::Latest, Ok(last)) => Start::After(last),
-                (From::Earliest, _) | (From::Latest, Err(_)) => Start::Earliest,
-            };
-            let reader = PartitionReader::new(client.clone(), number, start, sender.clone());
-            readers.spawn(reader.run());
-        }
-        drop(sender);
-        let notice = self.notice(readers.len());
+        let starts = self.starts(&stream);
         if !self.json {
-            eprintln!("{}", Paint::stderr().faint(notice));
+            eprintln!("{}", Paint::stderr().faint(self.notice(starts.len())));
         }
+        let (sender, receiver) = mpsc::channel(QUEUE);
         tokio::select! {
             printed = self.print(receiver) => printed,
-            failed = first_failure(&mut readers) => failed,
+            failed = self.read(&client, starts, &sender) => failed,
             _ = tokio::signal::ctrl_c() => Ok(()),
         }
+    }
+
+    /// The partitions to read. "Latest" is fixed now: what arrives while a stream is being opened is not missed.
+    fn starts(&self, stream: &EventStream) -> Vec<(u16, Start)> {
+        let is_read =
+            |one: &&Partition| self.partition.is_empty() || self.partition.contains(&one.partition);
+        let start =
+            |one: &Partition| match (self.from, u64::try_from(one.last_enqueued_sequence_number)) {
+                (From::Latest, Ok(last)) => (one.partition, Start::After(last)),
+                (From::Earliest, _) | (From::Latest, Err(_)) => (one.partition, Start::Earliest),
+            };
+        stream
+            .partitions
+            .iter()
+            .filter(is_read)
+            .map(start)
+            .collect()
+    }
+
+    /// Resolves only when reading fails for good.
+    async fn read(
+        &self,
+        client: &ServiceClient,
+        mut starts: Vec<(u16, Start)>,
+        events: &mpsc::Sender<Value>,
+    ) -> anyhow::Result<()> {
+        let cursor = (self.from == From::Latest).then(|| merged::cursor(&starts));
+        let follower = Follower::new(client.clone(), merged::PATH, self.query(), cursor);
+        merged::follow(follower, &mut starts, events).await?;
+        let mut readers = tokio::task::JoinSet::new();
+        for (partition, start) in starts {
+            readers.spawn(
+                PartitionReader::new(client.clone(), partition, start, events.clone()).run(),
+            );
+        }
+        first_failure(&mut readers).await
+    }
+
+    /// The filters for the node. [`Self::wants`] applies them again, for the events that it has not filtered.
+    fn query(&self) -> Vec<(&'static str, String)> {
+        let mut query = vec![("from", "earliest".to_owned())];
+        query.extend(
+            self.partition
+                .iter()
+                .map(|number| ("partition", number.to_string())),
+        );
+        query.extend(
+            self.source
+                .iter()
+                .map(|source| ("source", source.name().to_owned())),
+        );
+        if self.device.len() <= MAX_SERVER_DEVICES {
+            query.extend(self.device.iter().map(|id| ("device", id.to_string())));
+        }
+        let text = self
+            .text
+            .clone()
+            .filter(|text| text.len() <= MAX_SERVER_TEXT_BYTES);
+        query.extend(text.map(|text| ("text", text)));
+        query
     }
 
     fn notice(&self, partitions: usize) -> String {
@@ -137,7 +193,7 @@ impl MonitorEventsArgs {
         format!("reading {partitions} partitions from {from}; Ctrl-C ends")
     }
 
-    async fn print(&self, mut events: mpsc::Receiver<serde_json::Value>) -> anyhow::Result<()> {
+    async fn print(&self, mut events: mpsc::Receiver<Value>) -> anyhow::Result<()> {
         let renderer = Renderer::new(Paint::stdout(), self.verbose);
         let mut printed = 0;
         while let Some(event) = events.recv().await {
@@ -158,10 +214,26 @@ impl MonitorEventsArgs {
         Ok(())
     }
 
-    fn wants(&self, event: &serde_json::Value) -> bool {
-        let device = render::device_of(event);
-        self.device.is_empty() || self.device.iter().any(|wanted| wanted.as_str() == device)
+    fn wants(&self, event: &Value) -> bool {
+        let (device, source) = (render::device_of(event), render::source_of(event));
+        let contains = |text: &String| render::searchable(event).contains(&text.to_lowercase());
+        (self.device.is_empty() || self.device.iter().any(|wanted| wanted.as_str() == device))
+            && (self.source.is_empty() || self.source.iter().any(|wanted| wanted.name() == source))
+            && self.text.as_ref().is_none_or(contains)
     }
+}
+
+fn source(text: &str) -> Result<MessageSource, String> {
+    let mut sources = MessageSource::ALL.iter().copied();
+    sources
+        .find(|source| source.name().eq_ignore_ascii_case(text))
+        .ok_or_else(|| {
+            let names: Vec<_> = MessageSource::ALL
+                .iter()
+                .map(|source| source.name())
+                .collect();
+            format!("must be one of {}", names.join(", "))
+        })
 }
 
 /// Resolves when a reader gives up; readers don't end otherwise.

@@ -7,7 +7,7 @@ use futures::StreamExt;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use crate::client::service::{ServiceClient, ServiceError, SseParser};
+use crate::client::service::{ServiceClient, ServiceError, SseParser, has_expired};
 
 /// The hub sends a comment every 15 seconds; a stream silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
@@ -126,27 +126,5 @@ impl PartitionReader {
         self.events.send(event).await.map_err(|_| End::Unwanted)?;
         self.start = Start::After(sequence);
         Ok(())
-    }
-}
-
-/// Whether a stream ended with its token: the next one has a new token, and is refused at once if the key is no longer
-/// good.
-fn has_expired(reason: &ServiceError) -> bool {
-    matches!(reason, ServiceError::Refused(refusal) if refusal.status.as_u16() == 401)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{ServiceError, has_expired};
-
-    #[test]
-    fn a_stream_that_ended_with_its_token_is_asked_for_again() {
-        let told = |code: u32| {
-            let body = format!(r#"{{"Message":"ErrorCode:X;x","errorCode":{code}}}"#);
-            has_expired(&ServiceError::from_event(&body))
-        };
-        assert!(told(401_003));
-        assert!(!told(404_001));
-        assert!(!told(400_004));
     }
 }

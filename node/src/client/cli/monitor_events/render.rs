@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use crate::output::{Paint, one_line};
@@ -19,6 +21,21 @@ pub(super) struct Renderer {
 /// The device that an event comes from.
 pub(super) fn device_of(event: &Value) -> &str {
     system_property(event, "iothub-connection-device-id")
+}
+
+/// The kind of an event, such as `Telemetry`.
+pub(super) fn source_of(event: &Value) -> &str {
+    system_property(event, "iothub-message-source")
+}
+
+/// The body and a line for each application property, in lower case, as a node searches them.
+pub(super) fn searchable(event: &Value) -> String {
+    let body = STANDARD.decode(event["body"].as_str().unwrap_or_default());
+    let mut text = String::from_utf8_lossy(&body.unwrap_or_default()).into_owned();
+    for (name, value) in event["properties"].as_object().into_iter().flatten() {
+        text.extend(["\n", name.as_str(), "=", value.as_str().unwrap_or_default()]);
+    }
+    text.to_lowercase()
 }
 
 fn system_property<'a>(event: &'a Value, name: &str) -> &'a str {
