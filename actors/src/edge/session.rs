@@ -62,6 +62,15 @@ impl DeviceClient {
             .await
     }
 
+    /// The turn to connect, if nothing stands in its way.
+    pub fn free_turn(&self, identity: &Identity) -> Option<Turn> {
+        let home = self
+            .context
+            .partition_of(identity)
+            .filter(|_| !self.context.is_throttling());
+        self.context.free_newcomer_turn(home?)
+    }
+
     /// Waits until the hub's limits and the leader's load let a device connect. A caller that gives up costs nothing.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! Records refusals, so that operators can look up a device's troubles.
 
+use roost_model::feed::{Category, Operation};
 use roost_model::{ErrorCode, Identity};
 
 use super::DeviceClient;
@@ -18,6 +19,7 @@ impl DeviceClient {
         reason: &str,
         tracking_id: Option<&str>,
     ) {
+        self.record_refusal(identity, kind, code, reason);
         let incident = Incident {
             kind,
             code,
@@ -32,6 +34,7 @@ impl DeviceClient {
     /// Records a connection that was refused before the registry was read. Only the last few
     /// hundred are kept.
     pub fn note_claim(&self, identity: &Identity, code: ErrorCode, reason: &str) {
+        self.record_refusal(identity, TroubleKind::ConnectionRefused, code, reason);
         let incident = Incident {
             kind: TroubleKind::ConnectionRefused,
             code,
@@ -48,6 +51,23 @@ impl DeviceClient {
     pub fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
         let troubles = &self.context.troubles;
         troubles.name_refusal(identity, code, tracking_id);
+    }
+
+    /// Adds a refusal to the feed of operations.
+    fn record_refusal(
+        &self,
+        identity: &Identity,
+        kind: TroubleKind,
+        code: ErrorCode,
+        reason: &str,
+    ) {
+        let operation = match kind {
+            TroubleKind::MessageRefused => Operation::new(Category::DeviceTelemetry, "ingress"),
+            TroubleKind::RequestRefused => Operation::new(Category::Connections, "deviceRequest"),
+            _ => Operation::new(Category::Connections, "deviceConnect"),
+        };
+        self.context
+            .record(operation.of(identity).failed(code, reason));
     }
 
     /// Records a refusal by the leader.

@@ -3,18 +3,21 @@
 mod admission;
 mod authorize;
 mod certificate;
+mod connect;
 mod directory;
 mod receive;
 mod select;
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_actors::auth::AuthError;
 use roost_actors::client::HubClient;
-use roost_actors::{ActorSystem, AttachOptions, Credential, Hubs, TroubleKind};
+use roost_actors::{ActorSystem, Credential, Hubs, TroubleKind};
 use roost_cluster::Hub;
-use roost_model::limits::MAX_MODEL_ID_CHARS;
+use roost_model::feed::{Category, Operation};
+use roost_model::throttle::OperationClass;
 use roost_model::{ErrorCode, HubName, Identity, Limits, Timestamp};
 use tokio::runtime::Handle;
 
@@ -22,9 +25,8 @@ use crate::file_budget::FileBudget;
 use crate::metrics;
 use crate::proxy::ProxyConfig;
 use crate::refusal::Refusal;
-use crate::request::{ConnectRequest, Protocol, SendRequest};
+use crate::request::{Protocol, SendRequest};
 use crate::scope::HubScope;
-use crate::session::Session;
 use crate::tls::ServerTls;
 use admission::Admission;
 pub use authorize::Principal;
@@ -51,6 +53,7 @@ struct NodeEdge {
     files: FileBudget,
     proxies: ProxyConfig,
     tls: Option<ServerTls>,
+    extensions: Vec<Arc<dyn Any + Send + Sync>>,
 }
 
 // === impl Edge ===
@@ -74,6 +77,7 @@ impl Edge {
                 files: FileBudget::default(),
                 proxies: ProxyConfig::default(),
                 tls: None,
+                extensions: Vec::new(),
             }),
             scope: HubScope::new(first, name, Handle::current()),
             is_pinned: false,
@@ -92,6 +96,19 @@ impl Edge {
     pub fn within(mut self, files: FileBudget) -> Edge {
         Arc::make_mut(&mut self.node).files = files;
         self
+    }
+
+    /// The same with a service of a layer above, which all protocols can then find by its type.
+    #[must_use]
+    pub fn with_extension<T: Any + Send + Sync>(mut self, extension: Arc<T>) -> Edge {
+        Arc::make_mut(&mut self.node).extensions.push(extension);
+        self
+    }
+
+    /// The service of this type that [`Edge::with_extension`] was given.
+    pub fn extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        let mut extensions = self.node.extensions.iter();
+        extensions.find_map(|extension| Arc::clone(extension).downcast().ok())
     }
 
     /// The open files that its listeners may use.
@@ -181,68 +198,12 @@ impl Edge {
         self.scope.devices.max_drain_delay()
     }
 
-    /// Verifies the credential at the device's leader and attaches the device, cluster-wide; the
-    /// newest session of an identity wins.
+    /// Counts one operation of a back end against the hub's limit for its class.
     ///
     /// # Errors
-    /// 401001 for an unknown hub, 401003 for a credential that does not fit, 404001 and 404010
-    /// for an unknown identity, 403012 for a disabled one, 503001 without a leader.
-    pub async fn connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
-        let protocol = request.protocol;
-        let edge = self
-            .for_device(&request.host, protocol)
-            .inspect_err(|refusal| self.note_unknown_host(&request, refusal))?;
-        edge.count_refusal(protocol, edge.try_connect(request).await)
-    }
-
-    /// Notes a wrong host name at the hub that the device must have meant: the only one, or that of its token.
-    fn note_unknown_host(&self, request: &ConnectRequest, refusal: &Refusal) {
-        let meant = match &request.credential {
-            _ if self.is_pinned || !self.has_several_hubs() => Some(self.clone()),
-            Credential::Sas(token) => self.for_request("", Some(token)).ok(),
-            _ => None,
-        };
-        if let Some(edge) = meant {
-            edge.note_claim(&request.identity, refusal);
-        }
-    }
-
-    async fn try_connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
-        self.check_connect(&request)
-            .inspect_err(|refusal| self.note_claim(&request.identity, refusal))?;
-        let (protocol, host) = (request.protocol, request.host);
-        let options = AttachOptions {
-            identity: request.identity,
-            credential: request.credential,
-            protocol: protocol.code(),
-            clean: request.clean_session,
-            model_id: request.model_id,
-            will: request.will,
-        };
-        let scope = Arc::clone(&self.scope);
-        // On the hub's runtime to its end: a caller that gives up meanwhile leaves no session
-        // behind, because the session is dropped there, which detaches it.
-        let attached = self.scope.runtime.spawn(async move {
-            let slot = scope.devices.attach(options).await?;
-            Ok(Session::new(slot, scope, protocol, &host))
-        });
-        attached.await.map_err(|_| Refusal::stopping())?
-    }
-
-    /// The checks that do not need the registry.
-    fn check_connect(&self, request: &ConnectRequest) -> Result<(), Refusal> {
-        self.check_token_host(&request.host, &request.credential)?;
-        if let Some(will) = &request.will {
-            self.check_size(will.size(), self.limits().max_message_bytes)?;
-        }
-        let model_id = request.model_id.as_deref().unwrap_or_default();
-        if model_id.chars().count() > MAX_MODEL_ID_CHARS {
-            let reason = format!(
-                "the model id is too long: it may have at most {MAX_MODEL_ID_CHARS} characters"
-            );
-            return Err(Refusal::new(ErrorCode::ArgumentInvalid, reason));
-        }
-        Ok(())
+    /// 429001 above the limit.
+    pub fn throttle(&self, class: OperationClass) -> Result<(), Refusal> {
+        Ok(self.scope.client.throttle(class)?)
     }
 
     /// Records why a connection was refused, for the device's connection diagnostics. To be called by protocols as
@@ -270,11 +231,14 @@ impl Edge {
         let edge = self.serving(host)?;
         edge.check_credential(host, &credential)?;
         let devices = edge.scope.devices.clone();
-        let proving = self
-            .scope
-            .runtime
-            .spawn(async move { devices.prove(&identity, credential).await });
-        Ok(proving.await.map_err(|_| Refusal::stopping())??)
+        let named = identity.clone();
+        let proved =
+            edge.unless_given_up(async move { devices.prove(&identity, credential).await });
+        proved.await.inspect_err(|refusal| {
+            let operation = Operation::new(Category::Connections, "deviceAuthenticate").of(&named);
+            edge.client()
+                .record(operation.failed(refusal.code(), &refusal.to_string()));
+        })
     }
 
     /// Authenticates a device without a session before its body is read, so that unauthenticated clients cannot fill

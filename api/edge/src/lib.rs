@@ -31,10 +31,13 @@ pub use metrics::describe;
 pub use proxy::{Arrival, ArrivalError, InvalidNetwork, Network, ProxyConfig};
 pub use proxy_header::InvalidHeader;
 pub use refusal::Refusal;
-pub use request::{ConnectRequest, Departure, Protocol, SendRequest};
+pub use request::{
+    Authenticated, ConnectOptions, ConnectRequest, Departure, PlainOptions, Protocol, Secret,
+    SendRequest,
+};
 pub use roost_actors::{
     CloseReason, Credential, Delivery, MethodReply, MethodRequest, ReceivedMessage, StreamOffer,
-    StreamReply,
+    StreamReply, TroubleKind,
 };
 pub use session::{Receipt, Session};
 pub use setting::{ZeroSetting, none_is_zero};

@@ -1,5 +1,7 @@
 //! Why the edge did not do what it was asked: the service's code, and a sentence for the log.
 
+use std::time::Duration;
+
 use roost_actors::{CloseReason, HubError, SendFailure, auth::AuthError};
 use roost_model::ErrorCode;
 
@@ -32,6 +34,15 @@ impl Refusal {
     /// Whether trying again later makes sense.
     pub fn is_transient(&self) -> bool {
         self.code.is_transient()
+    }
+
+    /// How long a client should wait before it tries again, if it was refused for a rate or for a busy hub.
+    pub fn retry_after(&self) -> Option<Duration> {
+        match self.code.http_status() {
+            429 => Some(Duration::from_secs(1)),
+            503 => Some(Duration::from_secs(2)),
+            _ => None,
+        }
     }
 
     pub(crate) fn too_large(size: usize, limit: usize) -> Refusal {
@@ -101,8 +112,14 @@ impl From<AuthError> for Refusal {
 
 impl From<SendFailure> for Refusal {
     fn from(failure: SendFailure) -> Refusal {
-        let SendFailure::Closed(reason) = failure;
-        reason.into()
+        match failure {
+            SendFailure::Closed(reason) => reason.into(),
+            SendFailure::Throttled(limit) => HubError::from(limit).into(),
+            SendFailure::RetainedLimit => Refusal::new(
+                ErrorCode::IotHubQuotaExceeded,
+                "the device has reached mqtt.max_retained_topics or mqtt.max_retained_bytes",
+            ),
+        }
     }
 }
 

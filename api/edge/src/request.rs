@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use roost_actors::Credential;
-use roost_model::{Event, Identity};
+use roost_actors::{Claim, Credential};
+use roost_model::{CertificateChain, DeviceId, Event, Identity, ModuleId, history, plain};
 
 /// A device wants to be attached.
 #[derive(Debug, Clone)]
@@ -16,7 +16,7 @@ pub struct ConnectRequest {
     pub credential: Credential,
     /// How it speaks.
     pub protocol: Protocol,
-    /// Where it comes from, for logs.
+    /// Where it comes from, for logs and the identity's history.
     pub peer: String,
     /// The Plug and Play model that it announces.
     pub model_id: Option<String>,
@@ -24,6 +24,41 @@ pub struct ConnectRequest {
     pub clean_session: bool,
     /// The event that is stored when its connection is lost.
     pub will: Option<Event>,
+}
+
+/// What only some clients send with a [`ConnectRequest`].
+#[derive(Debug, Clone, Default)]
+pub struct ConnectOptions {
+    pub(crate) auth_chain: Option<String>,
+}
+
+/// What a plain MQTT device proves itself with.
+pub enum Secret {
+    Password(Vec<u8>),
+    Certificate(CertificateChain),
+}
+
+/// A plain MQTT device whose secret has been checked.
+#[derive(Debug)]
+pub struct Authenticated {
+    pub(crate) device: DeviceId,
+    pub(crate) profile: String,
+    pub(crate) claim: Claim,
+    pub(crate) credential: Credential,
+}
+
+/// The connection of a plain MQTT device.
+#[derive(Debug, Clone, Default)]
+pub struct PlainOptions {
+    /// Makes the connection a module of the device, which lives as long as its session.
+    pub client_id: Option<ModuleId>,
+    /// From [`Publish::into_will`](roost_model::plain::Publish::into_will).
+    pub will: Option<Event>,
+    /// Where it comes from.
+    pub peer: String,
+    pub websocket: bool,
+    /// Without it, a delayed will of the session that this one replaces is not published.
+    pub clean_start: bool,
 }
 
 /// Telemetry of a device that has no session.
@@ -65,6 +100,29 @@ pub enum Departure {
     Lost,
 }
 
+impl ConnectOptions {
+    /// The devices from the identity up to the gateway that connects for it, as the gateway names them.
+    #[must_use]
+    pub fn auth_chain(self, chain: impl Into<String>) -> Self {
+        Self {
+            auth_chain: Some(chain.into()),
+        }
+    }
+}
+
+impl Authenticated {
+    /// The name of its profile.
+    pub fn profile(&self) -> &str {
+        &self.profile
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(..)")
+    }
+}
+
 // === impl Protocol ===
 
 impl Protocol {
@@ -89,20 +147,18 @@ impl Protocol {
 
     /// The protocol that the session table keeps under a number.
     pub fn from_code(code: u8) -> Option<Self> {
-        Protocol::ALL
-            .into_iter()
-            .find(|protocol| protocol.code() == code)
+        match code {
+            plain::PROTOCOL => Some(Protocol::Mqtt),
+            plain::WEBSOCKET_PROTOCOL => Some(Protocol::MqttWebSocket),
+            _ => Protocol::ALL
+                .into_iter()
+                .find(|protocol| protocol.code() == code),
+        }
     }
 
     /// A short name for logs and metric labels.
     pub fn name(self) -> &'static str {
-        match self {
-            Protocol::Mqtt => "mqtt",
-            Protocol::MqttWebSocket => "mqtt-ws",
-            Protocol::Https => "https",
-            Protocol::Amqp => "amqp",
-            Protocol::AmqpWebSocket => "amqp-ws",
-        }
+        history::protocol_name(self.code())
     }
 }
 

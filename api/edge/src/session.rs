@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use roost_actors::{CloseReason, Credential, Delivery, DeviceClient, EdgeSession, TroubleKind};
+use roost_model::feed::{Category, Operation, Severity};
 use roost_model::{
     Channels, ConnectionEpoch, Event, Identity, Limits, LockToken, Settlement, Timestamp,
 };
@@ -24,6 +25,8 @@ pub struct Session {
     protocol: Protocol,
     /// The alias by which the device called the hub; none if it used the hub's name.
     alias: Option<Box<str>>,
+    is_plain: bool,
+    connected_at: Timestamp,
     detached: AtomicBool,
     /// Held while subscriptions change.
     subscribing: Arc<Mutex<()>>,
@@ -43,12 +46,15 @@ impl Session {
         scope: Arc<HubScope>,
         protocol: Protocol,
         host: &str,
+        is_plain: bool,
     ) -> Session {
         let name = host.split(':').next().unwrap_or_default();
         let alias = (!scope.name.matches(host)).then(|| name.into());
         scope.metrics.connected(protocol);
         let detached = AtomicBool::new(false);
         Session {
+            connected_at: scope.devices.now(),
+            is_plain,
             slot,
             scope,
             protocol,
@@ -91,31 +97,53 @@ impl Session {
         Ok(())
     }
 
-    /// Queues an event after earlier ones. Waits while the queue is full: a protocol that awaits
+    /// Queues an event after earlier ones. Waits while the queue is full or a rate is used up: a protocol that awaits
     /// this stops reading its socket.
     ///
     /// # Errors
-    /// 413001 for an event above the hub's limit; the reason of the close when the session is over.
+    /// 413001 for an event above the hub's limit; 429001, 429005 and 403002 for rates and quotas; the reason of the close when the session is over.
     pub async fn send(&self, event: Event) -> Result<Receipt, Refusal> {
-        let size = event.size();
-        let most = self.limits().max_message_bytes;
-        if size > most {
-            return Err(self.too_large(size, most));
-        }
+        let size = self.check_size(&event)?;
         let receipt = self.scope.devices.send(&self.slot, event).await?;
         self.scope.metrics.event_received(self.protocol, size);
         Ok(Receipt(receipt))
     }
 
-    /// Refuses a message that is too large, and records that for the device's connection diagnostics.
+    /// As [`Session::send`], for a connection that other devices share: above a rate it does not wait.
+    ///
+    /// # Errors
+    /// As [`Session::send`].
+    pub async fn try_send(&self, event: Event) -> Result<Receipt, Refusal> {
+        let size = self.check_size(&event)?;
+        let receipt = self.scope.devices.try_send(&self.slot, event).await?;
+        self.scope.metrics.event_received(self.protocol, size);
+        Ok(Receipt(receipt))
+    }
+
+    fn check_size(&self, event: &Event) -> Result<usize, Refusal> {
+        match (event.size(), self.limits().max_message_bytes) {
+            (size, most) if size > most => Err(self.too_large(size, most)),
+            (size, _) => Ok(size),
+        }
+    }
+
     fn too_large(&self, size: usize, most: usize) -> Refusal {
         let refusal = Refusal::too_large(size, most);
-        let (kind, code) = (TroubleKind::MessageRefused, refusal.code());
-        let reason = refusal.to_string();
-        self.scope
-            .devices
-            .note_refusal(&self.slot.identity, kind, code, &reason, None);
+        self.note_refusal(TroubleKind::MessageRefused, &refusal);
         refusal
+    }
+
+    /// Records a refusal for the device's connection diagnostics and the feed. A plain MQTT client's is its device's.
+    pub fn note_refusal(&self, kind: TroubleKind, refusal: &Refusal) {
+        let mut identity = self.slot.identity.clone();
+        identity.module.take_if(|_| self.is_plain);
+        self.scope.devices.note_refusal(
+            &identity,
+            kind,
+            refusal.code(),
+            &refusal.to_string(),
+            None,
+        );
     }
 
     /// Gives the last refusal for this reason the name under which it stands in the log.
@@ -231,11 +259,26 @@ impl Session {
         self.scope.metrics.disconnected(self.protocol);
         let (devices, slot) = (self.scope.devices.clone(), Arc::clone(&self.slot));
         let lost = how == Departure::Lost;
+        self.record_disconnect(lost);
         Some(
             self.scope
                 .runtime
                 .spawn(async move { devices.detach(&slot, lost).await }),
         )
+    }
+
+    fn record_disconnect(&self, is_lost: bool) {
+        let operation = Operation::new(Category::Connections, "deviceDisconnect");
+        let mut operation = operation.of(self.identity()).via(self.protocol.name(), "");
+        operation.duration_ms = Some(self.now().since(self.connected_at).as_millis() as u64);
+        self.scope.client.record(match self.slot.close_reason() {
+            Some(reason) => {
+                operation.code = Some(reason.code().number());
+                operation.because(Severity::Warning, &reason.to_string())
+            }
+            None if is_lost => operation.because(Severity::Warning, "the connection was lost"),
+            None => operation,
+        });
     }
 }
 

@@ -42,6 +42,7 @@ impl Lane {
         self.metrics.failures.increment(1);
         if !is_only_slow && self.may_log(Notice::Failure) {
             let (reason, is_urgent) = (&failure.reason, self.is_near_retention().await);
+            self.record_operation("endpointUnhealthy", Some(reason));
             match is_urgent {
                 true => tracing::error!(
                     reason,

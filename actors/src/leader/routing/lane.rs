@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::FIRST_UNIT;
+use roost_model::feed::{Category, Operation, Severity};
 use roost_model::routing::{
     Failure, FailureKind, HubRouting, LaneId, LaneRecord, RoutedMessage, Selector,
 };
@@ -281,11 +282,23 @@ impl Lane {
         if self.inspect(|record| record.failing_since.is_some()) {
             self.logged_at[Notice::Failure as usize] = None;
             tracing::info!("the endpoint takes messages again");
+            self.record_operation("endpointHealthy", None);
         }
         let now = self.leadership.now();
         self.metrics.delivered.increment(count);
         self.update(|record| record.note_success(now));
         (self.failures, self.doubt) = (0, None);
+    }
+
+    /// Adds an operation of the endpoint to the feed; with a reason it is an error.
+    pub(super) fn record_operation(&self, name: &str, reason: Option<&str>) {
+        let operation = Operation::new(Category::Routes, name)
+            .with("endpoint", &self.destination.endpoint.name);
+        let operation = operation.with("partition", self.leadership.partition());
+        let failed = |operation: Operation, reason| operation.because(Severity::Error, reason);
+        self.leadership
+            .context
+            .record(reason.into_iter().fold(operation, failed));
     }
 
     /// Notes that no message holds the lane up any more, whether the endpoint has taken one or not.
@@ -303,6 +316,7 @@ impl Lane {
         );
         self.settled.insert(message.sequence);
         self.metrics.set_aside.increment(1);
+        self.record_operation("messageDeadLettered", Some(&reason));
         self.leadership
             .state
             .lanes

@@ -30,7 +30,7 @@ impl Connect {
     /// Also returns the generation of the attached identity.
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(Attached, Generation), Stop> {
         let Self {
-            mut attach,
+            attach,
             peer,
             limits,
         } = self;

@@ -1,0 +1,272 @@
+//! Opens sessions: for a credential, for a plain MQTT login, and for a gateway's child.
+
+use std::sync::Arc;
+
+use roost_actors::{AttachOptions, Claim, Credential, HubError};
+use roost_model::feed::{Category, Operation};
+use roost_model::limits::MAX_MODEL_ID_CHARS;
+use roost_model::{DeviceId, ErrorCode, Identity, history, plain};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Edge;
+use crate::refusal::Refusal;
+use crate::request::{
+    Authenticated, ConnectOptions, ConnectRequest, PlainOptions, Protocol, Secret,
+};
+use crate::session::Session;
+
+/// A connection on its way to a session.
+struct Newcomer {
+    options: AttachOptions,
+    claim: Claim,
+    protocol: Protocol,
+    host: String,
+    peer: String,
+}
+
+impl Edge {
+    /// Verifies the credential at the device's leader and attaches the device, cluster-wide; the
+    /// newest session of an identity wins.
+    ///
+    /// # Errors
+    /// 401001 for an unknown hub, 401003 for a credential that does not fit, 404001 and 404010
+    /// for an unknown identity, 403012 for a disabled one, 429001 above a limit, 503001 without a leader or with a busy
+    /// one.
+    pub async fn connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
+        self.connect_with(request, ConnectOptions::default()).await
+    }
+
+    /// As [`Edge::connect`], with what only some clients send.
+    ///
+    /// # Errors
+    /// As [`Edge::connect`].
+    pub async fn connect_with(
+        &self,
+        request: ConnectRequest,
+        options: ConnectOptions,
+    ) -> Result<Session, Refusal> {
+        let protocol = request.protocol;
+        let edge = self
+            .for_device(&request.host, protocol)
+            .inspect_err(|refusal| self.note_unknown_host(&request, refusal))?;
+        let checked = edge.check_connect(&request);
+        edge.count_refusal(
+            protocol,
+            checked.inspect_err(|refusal| edge.note_claim(&request.identity, refusal)),
+        )?;
+        let newcomer = Newcomer {
+            options: AttachOptions {
+                identity: request.identity,
+                credential: request.credential,
+                protocol: protocol.code(),
+                clean: request.clean_session,
+                model_id: request.model_id,
+                will: request.will,
+            },
+            claim: Claim::Credential {
+                auth_chain: options.auth_chain,
+            },
+            protocol,
+            host: request.host,
+            peer: request.peer,
+        };
+        edge.open_session(newcomer).await
+    }
+
+    /// Checks the secret of a plain MQTT device of this handle's hub.
+    ///
+    /// # Errors
+    /// 401003 alike for an unknown device and a wrong secret. For the right one 403012 when the device is disabled, and
+    /// 401002 when it has no profile. 503001 when the hub is busy, 409000 before the cluster's upgrade is finished.
+    pub async fn authenticate(
+        &self,
+        device: DeviceId,
+        secret: Secret,
+    ) -> Result<Authenticated, Refusal> {
+        let (password, credential) = match secret {
+            Secret::Password(password) => (Some(password), Credential::None),
+            Secret::Certificate(chain) => (None, Credential::Certificate(chain)),
+        };
+        let (devices, identity) = (self.scope.devices.clone(), Identity::device(device.clone()));
+        let checked = self.unless_given_up(async move {
+            let (profile, claim) = devices
+                .authenticate(&device, password, credential.clone())
+                .await?;
+            Ok(Authenticated {
+                device,
+                profile,
+                claim,
+                credential,
+            })
+        });
+        let checked = checked.await.inspect_err(|refusal| {
+            let operation = connect_operation(&identity, plain::PROTOCOL, "");
+            self.client()
+                .record(operation.failed(refusal.code(), &refusal.to_string()));
+        });
+        self.count_refusal(Protocol::Mqtt, checked)
+    }
+
+    /// Attaches a plain MQTT device.
+    ///
+    /// # Errors
+    /// As [`Edge::connect`]. With a client id also 413003 when the device has as many modules as it may, and 409301 for
+    /// the id of one of its real modules.
+    pub async fn connect_plain(
+        &self,
+        login: Authenticated,
+        options: PlainOptions,
+    ) -> Result<Session, Refusal> {
+        if let Some(will) = &options.will {
+            self.check_size(will.size(), self.limits().max_message_bytes)?;
+        }
+        let (protocol, code) = match options.websocket {
+            true => (Protocol::MqttWebSocket, plain::WEBSOCKET_PROTOCOL),
+            false => (Protocol::Mqtt, plain::PROTOCOL),
+        };
+        let newcomer = Newcomer {
+            options: AttachOptions {
+                identity: Identity {
+                    device: login.device,
+                    module: options.client_id,
+                },
+                credential: login.credential,
+                protocol: code,
+                clean: options.clean_start,
+                model_id: None,
+                will: options.will,
+            },
+            claim: login.claim,
+            protocol,
+            host: self.hub_label().to_owned(),
+            peer: options.peer,
+        };
+        self.open_session(newcomer).await
+    }
+
+    /// Attaches a direct child of a plain MQTT gateway, for as long as the gateway's session lasts.
+    ///
+    /// # Errors
+    /// 404001 for an unknown child that may not be created, 401003 for a device with another parent, 403002 at
+    /// `mqtt.max_children`; as [`Edge::connect`].
+    pub async fn connect_child(
+        &self,
+        gateway: &Session,
+        child: DeviceId,
+        create: bool,
+    ) -> Result<Session, Refusal> {
+        let parent = &gateway.identity().device;
+        let newcomer = || Newcomer {
+            options: AttachOptions {
+                identity: Identity::device(child.clone()),
+                credential: Credential::None,
+                protocol: plain::PROTOCOL,
+                clean: true,
+                model_id: None,
+                will: None,
+            },
+            claim: Claim::Child {
+                gateway: parent.clone(),
+                session: gateway.epoch(),
+            },
+            protocol: Protocol::Mqtt,
+            host: self.hub_label().to_owned(),
+            peer: String::new(),
+        };
+        if create {
+            let (client, parent, child) = (self.client().clone(), parent.clone(), child.clone());
+            let created = self.unless_given_up(async move {
+                match client.identity(&Identity::device(child.clone())).await {
+                    Err(error) if error.code() == ErrorCode::DeviceNotFound => {
+                        client.create_child(&parent, &child).await
+                    }
+                    found => found.map(drop),
+                }
+            });
+            created.await?;
+        }
+        self.open_session(newcomer()).await
+    }
+
+    async fn open_session(&self, newcomer: Newcomer) -> Result<Session, Refusal> {
+        let (options, protocol) = (&newcomer.options, newcomer.protocol);
+        let operation = connect_operation(&options.identity, options.protocol, &newcomer.peer);
+        let opened = self.attach(newcomer).await;
+        self.client().record(match &opened {
+            Ok(_) => operation,
+            Err(refusal) => operation.failed(refusal.code(), &refusal.to_string()),
+        });
+        self.count_refusal(protocol, opened)
+    }
+
+    async fn attach(&self, newcomer: Newcomer) -> Result<Session, Refusal> {
+        let Newcomer {
+            options,
+            claim,
+            protocol,
+            host,
+            peer,
+        } = newcomer;
+        let (scope, identity) = (Arc::clone(&self.scope), &options.identity);
+        let turn = match scope.devices.free_turn(identity) {
+            Some(turn) => turn,
+            None => {
+                let (devices, identity) = (scope.devices.clone(), identity.clone());
+                self.unless_given_up(async move { devices.wait_for_turn(&identity).await })
+                    .await?
+            }
+        };
+        // On the hub's runtime to its end: a caller that gives up meanwhile leaves no session
+        // behind, because the session is dropped there, which detaches it.
+        let attached = self.scope.runtime.spawn(async move {
+            let is_plain = plain::is_plain(options.protocol);
+            let slot = scope.devices.connect(turn, options, &peer, claim).await?;
+            Ok(Session::new(slot, scope, protocol, &host, is_plain))
+        });
+        attached.await.map_err(|_| Refusal::stopping())?
+    }
+
+    /// Runs work on the hub's runtime, and drops it when the caller gives up.
+    pub(super) async fn unless_given_up<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T, HubError>> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let task = AbortOnDropHandle::new(self.scope.runtime.spawn(work));
+        Ok(task.await.map_err(|_| Refusal::stopping())??)
+    }
+
+    /// Notes a wrong host name at the hub that the device must have meant: the only one, or that of its token.
+    fn note_unknown_host(&self, request: &ConnectRequest, refusal: &Refusal) {
+        let meant = match &request.credential {
+            _ if self.is_pinned || !self.has_several_hubs() => Some(self.clone()),
+            Credential::Sas(token) => self.for_request("", Some(token)).ok(),
+            _ => None,
+        };
+        if let Some(edge) = meant {
+            edge.note_claim(&request.identity, refusal);
+        }
+    }
+
+    /// The checks that do not need the registry.
+    fn check_connect(&self, request: &ConnectRequest) -> Result<(), Refusal> {
+        self.check_token_host(&request.host, &request.credential)?;
+        if let Some(will) = &request.will {
+            self.check_size(will.size(), self.limits().max_message_bytes)?;
+        }
+        let model_id = request.model_id.as_deref().unwrap_or_default();
+        if model_id.chars().count() > MAX_MODEL_ID_CHARS {
+            let reason = format!(
+                "the model id is too long: it may have at most {MAX_MODEL_ID_CHARS} characters"
+            );
+            return Err(Refusal::new(ErrorCode::ArgumentInvalid, reason));
+        }
+        Ok(())
+    }
+}
+
+fn connect_operation(identity: &Identity, protocol: u8, peer: &str) -> Operation {
+    let operation = Operation::new(Category::Connections, "deviceConnect");
+    operation
+        .of(identity)
+        .via(history::protocol_name(protocol), peer)
+}
