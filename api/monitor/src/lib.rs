@@ -1,1 +1,35 @@
-//! What operators watch: operations, live telemetry and consumer lag.
+//! Monitoring of a hub over all its nodes and partitions, whatever the protocol that shows it.
+//!
+//! | module | what it gives |
+//! |---|---|
+//! | `feed` | the operations that the nodes have recorded, and the audit logs, as one stream |
+//! | `telemetry` | the events of all partitions as one stream |
+//! | `merge` | the merging, sharing, pacing and resuming under both |
+//! | `audit`, `request` | operators' changes and back ends' requests as records |
+//! | `lag`, `overview`, `refusals` | numbers from the reports of all nodes (`survey`) |
+//! | `duties` | background work: gauges and expiry |
+
+mod audit;
+mod duties;
+mod error;
+mod feed;
+mod lag;
+mod merge;
+mod metrics;
+mod monitor;
+mod overview;
+mod refusals;
+mod request;
+mod survey;
+mod telemetry;
+mod viewers;
+
+pub use audit::Change;
+pub use duties::run;
+pub use error::MonitorError;
+pub use feed::{FeedFilter, FeedReader};
+pub use merge::{Batch, Cursor, Start};
+pub use metrics::{count_exported, describe};
+pub use monitor::Monitor;
+pub use request::{Request, record_request};
+pub use telemetry::{SharedEvent, TelemetryFilter, TelemetryReader};

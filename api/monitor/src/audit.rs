@@ -1,0 +1,216 @@
+//! Operators' changes, kept in the hub for 90 days.
+//!
+//! ```text
+//!  a request ─► Change ─┬─► this node's feed in memory ─► OpenTelemetry
+//!                       └─► if a policy or the cluster key made it: queue ─► batch ─► audit log
+//! ```
+//!
+//! Requests that were refused, and those of devices, stay in memory: they cannot fill a disk.
+
+mod log;
+mod writer;
+
+use roost_edge::Edge;
+use roost_model::ErrorCode;
+use roost_model::feed::{Category, Operation, Severity};
+
+pub(crate) use log::{AuditLog, LogKind};
+pub(crate) use writer::AuditWriter;
+
+/// Bytes of a change's details that the audit log keeps.
+const MAX_DETAILS_BYTES: usize = 2048;
+
+/// A request that changes a hub or the cluster, or shows secrets.
+#[derive(Debug, Clone, Default)]
+pub struct Change {
+    /// For example `put policy`.
+    pub action: &'static str,
+    /// The name of what is changed; may be empty.
+    pub name: String,
+    /// The new values; never a secret.
+    pub details: Option<String>,
+    /// `done`, `done in part`, `refused`, `broken off` or `unknown`.
+    pub result: &'static str,
+    /// `policy NAME`, `device ID` or `cluster key`; none if no credential was accepted.
+    pub by: Option<String>,
+    pub peer: String,
+    /// The parts that succeeded and those that failed.
+    pub counts: Option<(u64, u64)>,
+    pub code: Option<u32>,
+    pub tracking_id: Option<String>,
+    pub reason: Option<String>,
+    /// Whether its subject is the cluster and no hub.
+    pub of_cluster: bool,
+}
+
+impl Change {
+    /// Records the change in the node's feed, and returns the record for the audit log if it belongs there.
+    pub(crate) fn record(self, edge: &Edge) -> Option<(LogKind, Operation)> {
+        // The owners of hubs are not told of the cluster's changes, which may name other hubs.
+        let is_private = self.of_cluster && edge.has_several_hubs();
+        let mut operation = self.operation();
+        if !self.is_durable() {
+            if !is_private {
+                edge.client().record(operation);
+            }
+            return None;
+        }
+        let mut in_memory = operation.clone();
+        in_memory.code = None;
+        edge.client().record(in_memory);
+        operation.time = edge.now();
+        operation.node = edge.unit().cluster().me().get();
+        if let Some(details) = &self.details {
+            let details = &details[..details.floor_char_boundary(MAX_DETAILS_BYTES)];
+            operation
+                .properties
+                .insert("details".to_owned(), details.to_owned());
+        }
+        (!is_private).then(|| (self.log_kind(), operation))
+    }
+
+    fn is_by_device(&self) -> bool {
+        self.by
+            .as_deref()
+            .is_some_and(|by| by.starts_with("device "))
+    }
+
+    fn is_durable(&self) -> bool {
+        self.by.is_some() && !self.is_by_device() && self.result != "refused"
+    }
+
+    /// Frequent changes have a log of their own, so that they cannot push out those of rights and settings.
+    fn log_kind(&self) -> LogKind {
+        const FREQUENT: [&str; 11] = [
+            "device",
+            "module",
+            "bulk",
+            "file",
+            "job",
+            "enrollment",
+            "registration",
+            "login",
+            "retained",
+            "events",
+            "partition",
+        ];
+        let mut words = self.action.split(' ');
+        match words.any(|word| FREQUENT.iter().any(|frequent| word.starts_with(frequent))) {
+            true => LogKind::Frequent,
+            false => LogKind::Settings,
+        }
+    }
+
+    fn operation(&self) -> Operation {
+        let category = match self.is_by_device() {
+            true => Category::DeviceIdentityOperations,
+            false => Category::Administrative,
+        };
+        let mut operation = Operation::new(category, self.action)
+            .via("https", &self.peer)
+            .with("result", self.result);
+        let name = Some(&self.name).filter(|name| !name.is_empty());
+        for (key, value) in [
+            ("name", name),
+            ("by", self.by.as_ref()),
+            ("details", self.details.as_ref()),
+        ] {
+            if let Some(value) = value {
+                operation = operation.with(key, value);
+            }
+        }
+        if let Some((succeeded, failed)) = self.counts {
+            operation = operation
+                .with("succeeded", succeeded)
+                .with("failed", failed);
+        }
+        if self.result != "done" {
+            let level = if self.result == "refused" {
+                Severity::Error
+            } else {
+                Severity::Warning
+            };
+            operation = operation.because(level, self.reason.as_deref().unwrap_or(self.result));
+        }
+        (operation.device_id, operation.module_id) = self.identity();
+        operation.tracking_id.clone_from(&self.tracking_id);
+        operation.code = self.code;
+        if !self.is_durable() && category == Category::Administrative {
+            // See `is_copy_of_durable`.
+            operation
+                .code
+                .get_or_insert(ErrorCode::ArgumentInvalid.number());
+        }
+        operation
+    }
+
+    /// The device and module that the action is about, from a name such as `lamp-7/filter`.
+    fn identity(&self) -> (Option<String>, Option<String>) {
+        let mut parts = self
+            .name
+            .split('/')
+            .filter(|part| !part.is_empty())
+            .map(str::to_owned);
+        match self.action.split(' ').next_back() {
+            Some("module") => (parts.next(), parts.next()),
+            Some("device") => (parts.next(), None),
+            _ if self.action == "request device stream" => (parts.next(), None),
+            _ => (None, None),
+        }
+    }
+}
+
+/// Whether a record in a node's memory is there only to be exported: readers of the feed get it from the audit log.
+pub(crate) fn is_copy_of_durable(operation: &Operation) -> bool {
+    operation.category == Category::Administrative && operation.code.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(action: &'static str, by: Option<&str>, result: &'static str) -> Change {
+        Change {
+            action,
+            name: "lamp/filter".to_owned(),
+            by: by.map(str::to_owned),
+            result,
+            ..Change::default()
+        }
+    }
+
+    #[test]
+    fn only_what_an_operator_may_have_changed_is_durable_and_the_rest_stays_visible() {
+        for (by, result, is_durable) in [
+            (Some("policy iothubowner"), "done", true),
+            (Some("cluster key"), "unknown", true),
+            (Some("policy service"), "refused", false),
+            (Some("device gateway"), "done", false),
+            (None, "refused", false),
+            (None, "unknown", false),
+        ] {
+            let change = change("create module", by, result);
+            assert_eq!(change.is_durable(), is_durable, "{change:?}");
+            assert_eq!(
+                is_copy_of_durable(&change.operation()),
+                is_durable,
+                "{change:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn changes_of_identities_name_them_and_have_their_own_log() {
+        let module = change("delete module", None, "done");
+        assert_eq!(
+            module.identity(),
+            (Some("lamp".to_owned()), Some("filter".to_owned()))
+        );
+        assert_eq!(module.log_kind(), LogKind::Frequent);
+        let policy = change("put policy", None, "done");
+        assert_eq!(
+            (policy.identity(), policy.log_kind()),
+            ((None, None), LogKind::Settings)
+        );
+    }
+}

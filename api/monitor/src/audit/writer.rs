@@ -1,0 +1,110 @@
+//! The queue in front of a hub's audit logs, and the task that appends it in batches.
+
+use std::time::Duration;
+
+use roost_actors::HubClient;
+use roost_model::ErrorCode;
+use roost_model::feed::Operation;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+use super::log::{AuditLog, LogKind, encode};
+use crate::error::MonitorError;
+use crate::metrics;
+
+/// Changes that may wait; further ones are only in the node's log.
+const MAX_WAITING: usize = 4096;
+/// The most changes of one transaction.
+const MAX_BATCH: usize = 100;
+/// The pause after a small batch, in which the next one gathers.
+const BATCH_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause while the partition has no leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a batch is tried.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Takes changes for the audit logs of one hub.
+#[derive(Debug)]
+pub(crate) struct AuditWriter {
+    hub: String,
+    /// One queue for each log.
+    queues: [mpsc::Sender<Operation>; 2],
+}
+
+impl AuditWriter {
+    pub(crate) fn start(hub: &HubClient) -> Self {
+        let label = hub.unit().label();
+        let queues = LogKind::ALL.map(|kind| {
+            let (sender, receiver) = mpsc::channel(MAX_WAITING);
+            hub.spawn(write(
+                AuditLog::new(hub.clone(), kind),
+                label.clone(),
+                receiver,
+            ));
+            sender
+        });
+        AuditWriter { hub: label, queues }
+    }
+
+    pub(crate) fn push(&self, kind: LogKind, operation: Operation) {
+        if self.queues[kind as usize].try_send(operation).is_err() {
+            metrics::changes_lost(&self.hub, 1);
+        }
+    }
+}
+
+async fn write(log: AuditLog, hub: String, mut queue: mpsc::Receiver<Operation>) {
+    let mut batch = Vec::new();
+    while queue.recv_many(&mut batch, MAX_BATCH).await > 0 {
+        let values: Vec<Vec<u8>> = batch
+            .drain(..)
+            .map(|operation| encode(&operation))
+            .collect();
+        match append(&log, &values).await {
+            Ok(()) => metrics::changes_stored(&hub, values.len()),
+            // The cluster's upgrade is not finished, so there is no audit log yet.
+            Err(error) if error.code() == ErrorCode::GenericConflict => {}
+            Err(error) => {
+                metrics::changes_lost(&hub, values.len());
+                tracing::warn!(hub, changes = values.len(), %error, "changes were not stored in the audit log");
+            }
+        }
+        if values.len() < MAX_BATCH {
+            sleep(BATCH_INTERVAL).await;
+        }
+    }
+}
+
+/// Appends once, whatever other nodes append and leaders do meanwhile.
+async fn append(log: &AuditLog, values: &[Vec<u8>]) -> Result<(), MonitorError> {
+    let give_up = Instant::now() + APPEND_TIMEOUT;
+    let mut tried_at = None;
+    loop {
+        let Err(error) = try_append(log, values, &mut tried_at).await else {
+            return Ok(());
+        };
+        match error.code() {
+            _ if Instant::now() > give_up => return Err(error),
+            ErrorCode::PreconditionFailed => {}
+            code if code.is_transient() => sleep(RETRY_INTERVAL).await,
+            _ => return Err(error),
+        }
+    }
+}
+
+/// `tried_at` is the number under which the last attempt would have stored the first value.
+async fn try_append(
+    log: &AuditLog,
+    values: &[Vec<u8>],
+    tried_at: &mut Option<u64>,
+) -> Result<(), MonitorError> {
+    let head = log.head().await?;
+    if let (Some(number), Some(first)) = (*tried_at, values.first())
+        && number < head.next
+        && log.holds(number, first).await?
+    {
+        return Ok(());
+    }
+    *tried_at = Some(head.next);
+    log.append(head, values).await
+}

@@ -1,0 +1,78 @@
+//! The background work of a node: the gauges of consumer lag, and the expiry of audited changes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use roost_edge::Edge;
+use roost_model::PartitionId;
+use tokio::time::{Instant, sleep};
+
+use crate::audit::{AuditLog, LogKind};
+use crate::lag::{EventTimes, consumer_lag};
+use crate::metrics::LagSeries;
+use crate::overview::LAG_TIMEOUT;
+use crate::survey::Survey;
+
+/// The pause between two measurements of the lag of all hubs.
+const LAG_INTERVAL: Duration = Duration::from_secs(5);
+/// How often expired changes are deleted.
+const TRIM_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Does a node's background work for all its hubs, until it is dropped. Call it once.
+pub async fn run(edge: Edge) {
+    tokio::join!(measure_lag(&edge), trim_audit_logs(&edge));
+}
+
+/// Each node publishes the partitions that it leads, so that a sum over the nodes counts each once.
+async fn measure_lag(edge: &Edge) {
+    let mut published = BTreeSet::<LagSeries>::new();
+    loop {
+        sleep(LAG_INTERVAL).await;
+        let mut current = BTreeSet::new();
+        for hub in edge.all_hubs() {
+            publish_lag(&hub, &mut current).await;
+        }
+        // The recorder cannot remove a series.
+        for gone in published.difference(&current) {
+            gone.set(0, Some(0.0));
+        }
+        published = current;
+    }
+}
+
+async fn publish_lag(edge: &Edge, published: &mut BTreeSet<LagSeries>) {
+    let hub = edge.client();
+    if !(0..hub.partition_count()).any(|id| hub.leads(PartitionId(id))) {
+        return;
+    }
+    let survey = Survey::of(hub, LAG_TIMEOUT).await;
+    let (mut times, deadline) = (EventTimes::new(), Instant::now() + LAG_TIMEOUT);
+    for group in consumer_lag(hub, &survey, |id| hub.leads(id), &mut times, deadline).await {
+        for lag in group.partitions {
+            let series = LagSeries {
+                hub: edge.hub_label().to_owned(),
+                group: group.name.clone(),
+                partition: lag.partition,
+                basis: lag.basis.name(),
+            };
+            series.set(lag.events, lag.age_seconds);
+            published.insert(series);
+        }
+    }
+}
+
+async fn trim_audit_logs(edge: &Edge) {
+    loop {
+        sleep(TRIM_INTERVAL).await;
+        for hub in edge.all_hubs() {
+            for kind in LogKind::ALL {
+                let log = AuditLog::new(hub.client().clone(), kind);
+                if hub.client().leads(log.partition())
+                    && let Err(error) = log.trim(hub.now()).await
+                {
+                    tracing::debug!(hub = hub.hub_label(), %error, "expired changes stay until the next round");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The feed of operations: the records in all nodes' memories and the audit logs, as one stream.
+
+mod filter;
+mod source;
+
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_actors::HubClient;
+use roost_admin::monitor::{self, StreamPosition};
+use roost_model::Permissions;
+use roost_model::feed::{Category, Operation};
+use tokio::time::timeout;
+
+use crate::audit::{AuditLog, LogKind};
+use crate::error::MonitorError;
+use crate::merge::{Batch, Entry, Merge, Opening, Source as _, Start, Tails};
+use crate::viewers::Viewer;
+pub use filter::FeedFilter;
+pub(crate) use source::FeedSource;
+
+/// The memory of the tail of one source.
+const TAIL_BYTES: usize = 1 << 20;
+/// How long a new reader waits for a source before it begins without it.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// One reader of the feed.
+#[derive(Debug)]
+pub struct FeedReader {
+    hub: HubClient,
+    merge: Merge<FeedSource>,
+    viewer: Viewer,
+}
+
+impl FeedReader {
+    pub(crate) async fn open(
+        hub: &HubClient,
+        (tails, viewer): (Arc<Tails<FeedSource>>, Viewer),
+        (filter, permissions): (FeedFilter, Permissions),
+        start: &Start,
+        rate: Option<NonZeroU32>,
+    ) -> Result<Self, MonitorError> {
+        let filter = filter.for_caller(permissions)?;
+        if let Start::Cursor(cursor) = start
+            && !cursor.keys().all(|key| key.starts_with(['n', 'a']))
+        {
+            return Err(MonitorError::invalid(
+                "invalid cursor: must be a cursor of the feed, not of telemetry",
+            ));
+        }
+        let nodes = hub.nodes().into_iter();
+        let mut sources: Vec<_> = nodes
+            .map(|node| FeedSource::Node(hub.clone(), node))
+            .collect();
+        if filter.categories.contains(&Category::Administrative) {
+            sources.extend(
+                LogKind::ALL.map(|kind| FeedSource::Audit(AuditLog::new(hub.clone(), kind))),
+            );
+        }
+        let openings = join_all(sources.into_iter().map(|source| opening(source, start))).await;
+        let after = match start {
+            Start::After(time) => Some(*time),
+            _ => None,
+        };
+        let filter = Box::new(move |entry: &Entry<Operation>| {
+            after.is_none_or(|after| entry.time > after) && filter.matches(&entry.item)
+        });
+        let mut merge = Merge::new(tails, TAIL_BYTES, filter, rate);
+        merge.open(openings, start).await;
+        let hub = hub.clone();
+        Ok(FeedReader { hub, merge, viewer })
+    }
+
+    /// The position before the first batch.
+    pub fn position(&mut self) -> StreamPosition {
+        self.merge.take_position()
+    }
+
+    /// Reads up to `max` records, and waits up to `wait` for the first. Not cancel-safe.
+    pub async fn next(&mut self, max: usize, wait: Duration) -> Batch<monitor::Operation> {
+        self.follow_membership();
+        let batch = self.merge.next(max, wait).await;
+        self.viewer.count_skipped(batch.position.skipped);
+        batch.map(|entry| monitor::Operation::from(&entry.item))
+    }
+
+    /// Reads the nodes that have joined from their beginning, and forgets those that were removed.
+    fn follow_membership(&mut self) {
+        let nodes = self.hub.nodes();
+        self.merge.retain(|source| match source {
+            FeedSource::Node(_, node) => nodes.contains(node),
+            FeedSource::Audit(_) => true,
+        });
+        for node in nodes {
+            let is_node =
+                |source: &FeedSource| matches!(source, FeedSource::Node(_, read) if *read == node);
+            if !self.merge.sources().any(is_node) {
+                self.merge.add(Opening {
+                    source: FeedSource::Node(self.hub.clone(), node),
+                    position: 0,
+                    floor: 0,
+                    end: Ok(0),
+                });
+            }
+        }
+    }
+}
+
+async fn opening(source: FeedSource, start: &Start) -> Opening<FeedSource> {
+    let bounds = timeout(OPEN_TIMEOUT, source.bounds()).await;
+    let bounds = bounds.unwrap_or_else(|_| Err(MonitorError::unavailable("no answer in time")));
+    let (floor, end) = *bounds.as_ref().unwrap_or(&(0, 0));
+    let position = match start {
+        Start::Latest | Start::Last(_) => end,
+        Start::Earliest | Start::After(_) => floor,
+        // A position past the end is from before a restore.
+        Start::Cursor(cursor) => cursor
+            .position(&source.key())
+            .filter(|position| bounds.is_err() || *position <= end)
+            .unwrap_or(floor),
+    };
+    let end = bounds.map(|(_, end)| end);
+    Opening {
+        source,
+        position,
+        floor,
+        end,
+    }
+}

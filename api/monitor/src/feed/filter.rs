@@ -1,0 +1,95 @@
+//! Which records of the feed a reader wants, and which it may see.
+
+use std::collections::BTreeSet;
+
+use roost_model::feed::{Category, Operation, Severity};
+use roost_model::{DeviceId, ErrorCode, Permissions};
+
+use crate::error::MonitorError;
+
+/// Which records a reader wants. An empty set means all.
+#[derive(Debug, Clone, Default)]
+pub struct FeedFilter {
+    /// Devices, each with its modules.
+    pub devices: BTreeSet<DeviceId>,
+    pub categories: BTreeSet<Category>,
+    /// The lowest level.
+    pub level: Option<Severity>,
+    /// Text that a field contains, in any case.
+    pub text: Option<String>,
+}
+
+impl FeedFilter {
+    /// The filter with the categories that a caller with these permissions may see.
+    ///
+    /// # Errors
+    /// 401002 when it asks for another one by name.
+    pub(super) fn for_caller(mut self, permissions: Permissions) -> Result<Self, MonitorError> {
+        let may_see = |category: &Category| permissions.contains(required(*category));
+        if let Some(denied) = self.categories.iter().find(|category| !may_see(category)) {
+            let reason = format!(
+                "the category {denied:?} requires a policy with {}",
+                required(*denied)
+            );
+            return Err(MonitorError::new(
+                ErrorCode::IotHubUnauthorizedAccess,
+                reason,
+            ));
+        }
+        if self.categories.is_empty() {
+            self.categories = Category::ALL.into_iter().filter(may_see).collect();
+        }
+        self.text = self.text.map(|text| text.to_lowercase());
+        Ok(self)
+    }
+
+    /// To be called on the result of [`FeedFilter::for_caller`].
+    pub(super) fn matches(&self, operation: &Operation) -> bool {
+        let is_device = |wanted: &DeviceId| Some(wanted.as_str()) == operation.device_id.as_deref();
+        self.categories.contains(&operation.category)
+            && self.level.is_none_or(|level| operation.level >= level)
+            && (self.devices.is_empty() || self.devices.iter().any(is_device))
+            && self
+                .text
+                .as_deref()
+                .is_none_or(|text| mentions(operation, text))
+    }
+}
+
+/// The permissions of the routes that show the same facts.
+fn required(category: Category) -> Permissions {
+    let service = Permissions::REGISTRY_READ.union(Permissions::SERVICE_CONNECT);
+    match category {
+        Category::Connections | Category::DeviceTelemetry | Category::DeviceIdentityOperations => {
+            Permissions::REGISTRY_READ
+        }
+        Category::C2DCommands
+        | Category::D2CTwinOperations
+        | Category::C2DTwinOperations
+        | Category::TwinQueries
+        | Category::DirectMethods
+        | Category::JobsOperations
+        | Category::Configurations
+        | Category::DeviceStreams
+        | Category::FileUploadOperations => service,
+        _ => service
+            .union(Permissions::REGISTRY_WRITE)
+            .union(Permissions::DEVICE_CONNECT),
+    }
+}
+
+fn mentions(operation: &Operation, text: &str) -> bool {
+    let code = operation.code.map(|code| code.to_string());
+    let optional = [
+        &operation.device_id,
+        &operation.module_id,
+        &operation.protocol,
+        &operation.peer,
+        &operation.reason,
+        &operation.tracking_id,
+        &code,
+    ];
+    let fields = optional.into_iter().flatten().chain([&operation.operation]);
+    let mut fields = fields.chain(operation.properties.values());
+    fields.any(|field| field.to_lowercase().contains(text))
+}

@@ -1,0 +1,140 @@
+//! Consumer lag: how far each consumer group is behind the end of each partition.
+//!
+//! A group's position is its checkpoint in the hub. Without one it is what the hub has sent to the group's slowest
+//! attached reader, or else to the reader that left last.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use roost_actors::{HubClient, ReadFrom, ReplicaReport};
+use roost_admin::monitor::{ConsumerGroupLag, LagBasis, PartitionLag};
+use roost_model::{PartitionId, SequenceNumber, Timestamp};
+use tokio::time::{Instant, timeout_at};
+
+use crate::survey::Survey;
+
+/// Oldest unread events that are read at the same time.
+const CONCURRENT_READS: usize = 8;
+
+/// The times of the oldest unread events, kept from one computation to the next.
+pub(crate) type EventTimes = BTreeMap<(PartitionId, u64), Timestamp>;
+
+/// The lag of all groups in the partitions that `wants`. Ages that cannot be read by `deadline` stay unknown.
+pub(crate) async fn consumer_lag(
+    hub: &HubClient,
+    survey: &Survey,
+    wants: impl Fn(PartitionId) -> bool,
+    times: &mut EventTimes,
+    deadline: Instant,
+) -> Vec<ConsumerGroupLag> {
+    let replicas: Vec<_> = survey
+        .partitions()
+        .filter(|replica| wants(replica.partition))
+        .collect();
+    let mut groups: Vec<(String, Vec<PartitionLag>)> = Vec::new();
+    for group in hub.consumer_groups() {
+        let known = replicas
+            .iter()
+            .filter_map(|replica| partition_lag(survey, replica, &group));
+        let known = known.collect();
+        groups.push((group, known));
+    }
+    let key = |lag: &PartitionLag| (PartitionId(lag.partition), lag.next_sequence_number);
+    let behind = groups.iter().flat_map(|(_, partitions)| partitions);
+    let oldest = behind.filter(|lag| lag.events > 0).map(key).collect();
+    update_times(hub, oldest, times, deadline).await;
+    for lag in groups.iter_mut().flat_map(|(_, partitions)| partitions) {
+        if lag.events > 0 {
+            lag.age_seconds = times
+                .get(&key(lag))
+                .map(|at| survey.time.since(*at).as_secs_f64());
+        }
+    }
+    groups
+        .into_iter()
+        .map(|(name, partitions)| sum(name, partitions))
+        .collect()
+}
+
+/// None if the hub knows no position of the group in the partition. The age is that of a group without lag.
+fn partition_lag(survey: &Survey, replica: &ReplicaReport, group: &str) -> Option<PartitionLag> {
+    let readers = survey.readers().filter(|reader| {
+        reader.partition == replica.partition && reader.group.eq_ignore_ascii_case(group)
+    });
+    let (departed, attached): (Vec<_>, Vec<_>) =
+        readers.partition(|reader| reader.left_at.is_some());
+    let checkpoint = replica
+        .checkpoints
+        .iter()
+        .find(|(name, ..)| name.eq_ignore_ascii_case(group));
+    let (basis, next, updated_at) = if let Some((_, sequence, at)) = checkpoint {
+        (LagBasis::Checkpoint, sequence.next(), Some(*at))
+    } else if let Some(slowest) = attached.iter().map(|reader| reader.next).min() {
+        (LagBasis::Reader, slowest, None)
+    } else {
+        let last = departed.iter().max_by_key(|reader| reader.left_at)?;
+        (LagBasis::Departed, last.next, last.left_at)
+    };
+    let kept = next.max(replica.begin_sequence).get();
+    Some(PartitionLag {
+        partition: replica.partition.get(),
+        basis,
+        next_sequence_number: kept,
+        events: replica.next_sequence.get().saturating_sub(kept),
+        age_seconds: Some(0.0),
+        expired_events: if basis == LagBasis::Checkpoint {
+            kept - next.get()
+        } else {
+            0
+        },
+        readers: attached.len() as u32,
+        updated_time: updated_at.map(Timestamp::to_iso),
+    })
+}
+
+/// Makes `times` hold the enqueued times of these events and no others.
+async fn update_times(
+    hub: &HubClient,
+    events: BTreeSet<(PartitionId, u64)>,
+    times: &mut EventTimes,
+    deadline: Instant,
+) {
+    times.retain(|event, _| events.contains(event));
+    let missing: Vec<_> = events
+        .into_iter()
+        .filter(|event| !times.contains_key(event))
+        .collect();
+    let reads = missing
+        .into_iter()
+        .map(|event| enqueued_time(hub.clone(), event));
+    let mut reads = stream::iter(reads.collect::<Vec<_>>()).buffer_unordered(CONCURRENT_READS);
+    while let Ok(Some(read)) = timeout_at(deadline, reads.next()).await {
+        times.extend(read);
+    }
+}
+
+async fn enqueued_time(
+    hub: HubClient,
+    event: (PartitionId, u64),
+) -> Option<((PartitionId, u64), Timestamp)> {
+    let from = ReadFrom::Sequence(SequenceNumber(event.1));
+    let page = hub
+        .follow_events(event.0, from, 1, Duration::ZERO)
+        .await
+        .ok()?;
+    Some((event, page.events.first()?.enqueued_at))
+}
+
+fn sum(name: String, partitions: Vec<PartitionLag>) -> ConsumerGroupLag {
+    let ages: Option<Vec<f64>> = partitions.iter().map(|lag| lag.age_seconds).collect();
+    ConsumerGroupLag {
+        name,
+        events: partitions
+            .iter()
+            .map(|lag| lag.events)
+            .reduce(|sum, events| sum + events),
+        age_seconds: ages.and_then(|ages| ages.into_iter().reduce(f64::max)),
+        partitions,
+    }
+}

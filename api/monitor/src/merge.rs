@@ -1,0 +1,338 @@
+//! Merges several logs by time into one resumable stream.
+//!
+//! ```text
+//!  source ─► tail (one task and one ring for all readers) ─► input: filter, buffer ─┐
+//!     └───── a reader behind the ring reads for itself, two at a time ──┘           ├─► oldest first ─► batch
+//!  source ─► tail ─────────────────────────────────────────► input ─────────────────┘
+//! ```
+//!
+//! A reader is pulled: one that is slow holds its buffers and delays nobody. Each source's entries keep their order.
+//! Between sources the order is by time as far as they have been read.
+
+mod cursor;
+mod input;
+mod rate;
+mod source;
+mod tail;
+
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_admin::monitor::StreamPosition;
+use roost_model::{ErrorCode, Timestamp};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use crate::error::MonitorError;
+pub use cursor::Cursor;
+pub(crate) use input::Filter;
+use input::Input;
+use rate::Rate;
+pub(crate) use source::{CHUNK_ENTRIES, Chunk, Entry, Source};
+pub(crate) use tail::Tails;
+
+/// A reader with this much in its buffers reads no further source.
+const MAX_BUFFERED_BYTES: usize = 4 << 20;
+/// A batch takes no further entry once it has this many bytes.
+const MAX_BATCH_BYTES: usize = 512 << 10;
+/// How long a reader that is behind collects entries for one batch.
+const CATCH_UP_SLICE: Duration = Duration::from_secs(1);
+/// The least time between two looks at the tails.
+const SCAN_INTERVAL: Duration = Duration::from_millis(20);
+/// The same for a reader with a rate.
+const RATED_SCAN_INTERVAL: Duration = Duration::from_millis(250);
+/// The most that a search for the last entries reads, over all sources.
+const MAX_LOOK_BACK_BYTES: usize = 64 << 20;
+
+/// Where a merged stream begins.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Start {
+    /// With what happens from now on.
+    #[default]
+    Latest,
+    /// With the oldest entry that is kept.
+    Earliest,
+    /// With the entries after this time.
+    After(Timestamp),
+    /// With this many of the newest entries that match.
+    Last(usize),
+    /// Where an earlier reader stopped.
+    Cursor(Cursor),
+}
+
+/// Entries of a merged stream, and the position after them.
+#[derive(Debug)]
+pub struct Batch<T> {
+    /// Each entry with the cursor that goes on after it.
+    pub entries: Vec<(T, String)>,
+    pub position: StreamPosition,
+}
+
+/// A source as a new reader finds it.
+#[derive(Debug)]
+pub(crate) struct Opening<S> {
+    pub(crate) source: S,
+    /// Where the reader begins.
+    pub(crate) position: u64,
+    /// How far back [`Start::Last`] looks.
+    pub(crate) floor: u64,
+    pub(crate) end: Result<u64, MonitorError>,
+}
+
+/// One reader of several sources.
+pub(crate) struct Merge<S: Source> {
+    tails: Arc<Tails<S>>,
+    tail_bytes: usize,
+    news: watch::Receiver<()>,
+    inputs: Vec<Input<S>>,
+    filter: Box<Filter<S::Item>>,
+    rate: Option<Rate>,
+    /// The input that is filled first, so that none starves when the buffers are full.
+    turn: usize,
+    next_scan: Instant,
+    skipped: u64,
+    /// The unavailable sources that the last batch named.
+    unavailable: Vec<String>,
+}
+
+type Shared<S> = Arc<Entry<<S as Source>::Item>>;
+
+impl<S: Source> std::fmt::Debug for Merge<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Merge").field(&self.cursor()).finish()
+    }
+}
+
+impl<S: Source> Merge<S> {
+    pub(crate) fn new(
+        tails: Arc<Tails<S>>,
+        tail_bytes: usize,
+        filter: Box<Filter<S::Item>>,
+        rate: Option<NonZeroU32>,
+    ) -> Self {
+        Merge {
+            news: tails.subscribe(),
+            tails,
+            tail_bytes,
+            inputs: Vec::new(),
+            filter,
+            rate: rate.map(Rate::new),
+            turn: 0,
+            next_scan: Instant::now(),
+            skipped: 0,
+            unavailable: Vec::new(),
+        }
+    }
+
+    /// Adds the sources that the reader begins with, and looks back if `start` says so.
+    pub(crate) async fn open(&mut self, openings: Vec<Opening<S>>, start: &Start) {
+        let max_bytes = MAX_LOOK_BACK_BYTES / openings.len().max(1);
+        for opening in openings {
+            let limits = (opening.floor, max_bytes);
+            self.add(opening);
+            if let (Start::Last(count), Some(input)) = (start, self.inputs.last_mut()) {
+                let catch_up = &self.tails.catch_up;
+                input
+                    .look_back(*count, limits, &*self.filter, catch_up)
+                    .await;
+                self.keep_newest(*count);
+            }
+        }
+        let found = self.buffered();
+        if let Some(rate) = &mut self.rate {
+            rate.grant(found);
+        }
+    }
+
+    pub(crate) fn add(&mut self, opening: Opening<S>) {
+        let end = *opening.end.as_ref().unwrap_or(&0);
+        let tail = self
+            .tails
+            .open(opening.source, opening.end, self.tail_bytes);
+        self.inputs.push(Input::new(tail, opening.position, end));
+    }
+
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &S> {
+        self.inputs.iter().map(|input| &input.tail.source)
+    }
+
+    /// Stops reading the sources that are gone, once their buffers are empty.
+    pub(crate) fn retain(&mut self, exists: impl Fn(&S) -> bool) {
+        let is_needed = |input: &Input<S>| exists(&input.tail.source) || !input.buffer.is_empty();
+        self.inputs.retain(is_needed);
+    }
+
+    /// The first error that waiting does not cure, once everything before it has been read.
+    pub(crate) fn failure(&self) -> Option<&MonitorError> {
+        let drained = self.inputs.iter().filter(|input| input.buffer.is_empty());
+        let mut errors = drained.filter_map(|input| input.error.as_ref());
+        errors.find(|error| error.code() != ErrorCode::ServiceUnavailable)
+    }
+
+    /// Reads up to `max` entries. Waits up to `wait` for one, or for something else to tell. Not cancel-safe.
+    pub(crate) async fn next(&mut self, max: usize, wait: Duration) -> Batch<Shared<S>> {
+        let started = Instant::now();
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        loop {
+            sleep_until(self.next_scan).await;
+            self.news.mark_unchanged();
+            let has_advanced = self.fill().await;
+            while entries.len() < max
+                && bytes < MAX_BATCH_BYTES
+                && let Some(entry) = self.pop_in_order()
+            {
+                bytes += entry.bytes;
+                entries.push((entry, self.cursor()));
+            }
+            let is_full = entries.len() >= max || bytes >= MAX_BATCH_BYTES;
+            let is_behind = self.inputs.iter().any(Input::is_behind);
+            let has_news =
+                !entries.is_empty() || self.skipped > 0 || self.unavailable != self.failing();
+            let mut time_limit = if has_news { Duration::ZERO } else { wait };
+            if is_behind {
+                time_limit = time_limit.max(CATCH_UP_SLICE);
+            }
+            let is_hurried = (is_behind && has_advanced) || (is_full && self.buffered() > 0);
+            self.next_scan = Instant::now() + self.scan_interval(is_hurried);
+            if is_full || started.elapsed() >= time_limit {
+                let position = self.take_position();
+                return Batch { entries, position };
+            }
+            if !is_hurried && self.buffered() == 0 {
+                // Now and then without news, too: a source that has failed is tried again.
+                let until = (started + time_limit).min(Instant::now() + CATCH_UP_SLICE);
+                let _ = timeout_at(until, self.news.changed()).await;
+            }
+        }
+    }
+
+    /// The position after all entries that were handed out, with what was skipped since the last call.
+    pub(crate) fn take_position(&mut self) -> StreamPosition {
+        self.unavailable = self.failing();
+        StreamPosition {
+            cursor: self.cursor(),
+            skipped: std::mem::take(&mut self.skipped),
+            more: self.buffered() > 0 || self.inputs.iter().any(Input::is_behind),
+            unavailable: self.unavailable.clone(),
+        }
+    }
+
+    fn scan_interval(&self, is_hurried: bool) -> Duration {
+        match (is_hurried, &self.rate) {
+            (true, _) => Duration::ZERO,
+            (false, Some(_)) => RATED_SCAN_INTERVAL,
+            (false, None) => SCAN_INTERVAL,
+        }
+    }
+
+    /// Scans each source on. Returns whether any has advanced.
+    async fn fill(&mut self) -> bool {
+        let (count, may_skip) = (self.inputs.len(), self.rate.is_some());
+        let mut has_advanced = false;
+        self.turn = self.turn.wrapping_add(1);
+        for index in (0..count)
+            .map(|step| (self.turn % count + step) % count)
+            .collect::<Vec<_>>()
+        {
+            let has_room = self.inputs[index].buffer.is_empty() && !self.is_crowded();
+            if has_room || may_skip {
+                let input = &mut self.inputs[index];
+                let before = input.scanned;
+                self.skipped += input
+                    .fill(&*self.filter, may_skip, &self.tails.catch_up)
+                    .await;
+                has_advanced |= input.scanned > before;
+            }
+        }
+        if let Some(limit) = self.rate.as_mut().map(Rate::refill) {
+            self.skipped += self.keep_newest(limit);
+        }
+        has_advanced
+    }
+
+    /// The oldest buffered entry, unless a source that is still to be scanned may have an older one.
+    fn pop_in_order(&mut self) -> Option<Shared<S>> {
+        let is_awaited = |input: &Input<S>| input.buffer.is_empty() && input.is_behind();
+        let must_wait = self.inputs.iter().any(is_awaited) && !self.is_crowded();
+        if must_wait || self.rate.as_ref().is_some_and(|rate| !rate.has_token()) {
+            return None;
+        }
+        let entry = self.pop_oldest()?;
+        if let Some(rate) = &mut self.rate {
+            rate.spend();
+        }
+        Some(entry)
+    }
+
+    fn pop_oldest(&mut self) -> Option<Shared<S>> {
+        let waiting = self
+            .inputs
+            .iter_mut()
+            .filter(|input| !input.buffer.is_empty());
+        waiting
+            .min_by_key(|input| input.buffer.front().map(|entry| entry.time))?
+            .pop()
+    }
+
+    /// Drops the oldest buffered entries until at most `count` are left, and they fit. Returns how many it dropped.
+    fn keep_newest(&mut self, count: usize) -> u64 {
+        let (mut left, mut dropped) = (self.buffered(), 0);
+        while (left > count || self.is_crowded()) && self.pop_oldest().is_some() {
+            (left, dropped) = (left - 1, dropped + 1);
+        }
+        dropped
+    }
+
+    fn buffered(&self) -> usize {
+        self.inputs.iter().map(|input| input.buffer.len()).sum()
+    }
+
+    fn is_crowded(&self) -> bool {
+        let bytes = self.inputs.iter().map(|input| input.buffered_bytes);
+        bytes.sum::<usize>() > MAX_BUFFERED_BYTES
+    }
+
+    fn failing(&self) -> Vec<String> {
+        let failing = self.inputs.iter().filter(|input| input.error.is_some());
+        let mut labels: Vec<String> = failing.map(|input| input.tail.source.label()).collect();
+        labels.dedup();
+        labels
+    }
+
+    fn cursor(&self) -> String {
+        Cursor::format(
+            self.inputs
+                .iter()
+                .map(|input| (input.key.as_str(), input.position())),
+        )
+    }
+}
+
+impl<T> Batch<T> {
+    /// The same batch with each entry converted.
+    ///
+    /// # Errors
+    /// The first of `convert`.
+    pub fn try_map<U, E>(self, convert: impl Fn(T) -> Result<U, E>) -> Result<Batch<U>, E> {
+        let entries = self.entries.into_iter();
+        let entries = entries.map(|(entry, cursor)| Ok((convert(entry)?, cursor)));
+        Ok(Batch {
+            entries: entries.collect::<Result<_, E>>()?,
+            position: self.position,
+        })
+    }
+
+    pub(crate) fn map<U>(self, convert: impl Fn(T) -> U) -> Batch<U> {
+        let entries = self.entries.into_iter();
+        Batch {
+            entries: entries
+                .map(|(entry, cursor)| (convert(entry), cursor))
+                .collect(),
+            position: self.position,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,163 @@
+//! One reader's progress in one source.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use super::source::{CHUNK_ENTRIES, Chunk, Entry, Source};
+use super::tail::Tail;
+use crate::error::MonitorError;
+
+/// How long a read behind the tail may take.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after such a read has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A reader with a rate skips to the tail when it is this many entries behind it.
+const MAX_RATED_LAG: u64 = 2000;
+
+/// Decides which entries a reader gets.
+pub(crate) type Filter<T> = dyn Fn(&Entry<T>) -> bool + Send + Sync;
+
+/// The entries of one source that matched and wait for their turn.
+#[derive(Debug)]
+pub(super) struct Input<S: Source> {
+    pub(super) key: String,
+    pub(super) tail: Arc<Tail<S>>,
+    pub(super) buffer: VecDeque<Arc<Entry<S::Item>>>,
+    pub(super) buffered_bytes: usize,
+    /// Everything before this position was compared with the filter, or counted as skipped.
+    pub(super) scanned: u64,
+    /// The source is known to reach this far.
+    end: u64,
+    /// Why the source cannot be read at the moment.
+    pub(super) error: Option<MonitorError>,
+    retry_at: Instant,
+}
+
+impl<S: Source> Input<S> {
+    pub(super) fn new(tail: Arc<Tail<S>>, position: u64, end: u64) -> Self {
+        let error = tail.ring.lock().error.clone();
+        Input {
+            key: tail.source.key(),
+            tail,
+            buffer: VecDeque::new(),
+            buffered_bytes: 0,
+            scanned: position,
+            end,
+            error,
+            retry_at: Instant::now(),
+        }
+    }
+
+    /// Where a reader goes on that has got everything that has left the buffer.
+    pub(super) fn position(&self) -> u64 {
+        self.buffer
+            .front()
+            .map_or(self.scanned, |entry| entry.position)
+    }
+
+    /// Whether entries exist that were not scanned yet, and can be read.
+    pub(super) fn is_behind(&self) -> bool {
+        self.scanned < self.end && self.error.is_none()
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Arc<Entry<S::Item>>> {
+        let entry = self.buffer.pop_front()?;
+        self.buffered_bytes -= entry.bytes;
+        Some(entry)
+    }
+
+    /// Scans on: in the tail if it reaches back far enough, else in the source. Returns the number of skipped entries.
+    pub(super) async fn fill(
+        &mut self,
+        filter: &Filter<S::Item>,
+        may_skip: bool,
+        catch_up: &Semaphore,
+    ) -> u64 {
+        let (first, tail_error) = {
+            let ring = self.tail.ring.lock();
+            self.end = self.end.max(ring.next);
+            (ring.first, ring.error.clone())
+        };
+        let mut skipped = 0;
+        let lag = self.tail.source.distance(self.scanned, first);
+        if may_skip && lag > MAX_RATED_LAG {
+            (skipped, self.scanned) = (lag, first);
+        }
+        if let Some((entries, next)) = self.read_tail() {
+            self.accept(entries, next, filter);
+            self.error = tail_error;
+        } else if tail_error.is_some() {
+            self.error = tail_error;
+        } else if Instant::now() >= self.retry_at
+            && let Some(chunk) = self.read_source(self.scanned, catch_up).await
+        {
+            skipped += chunk.missed;
+            self.accept(chunk.entries, chunk.next, filter);
+        }
+        skipped
+    }
+
+    /// Puts the last `count` matches before the input's position into its empty buffer. It looks back to `floor`, and
+    /// through about `max_bytes`.
+    pub(super) async fn look_back(
+        &mut self,
+        count: usize,
+        (floor, mut max_bytes): (u64, usize),
+        filter: &Filter<S::Item>,
+        catch_up: &Semaphore,
+    ) {
+        let mut before = self.scanned;
+        while before > floor && self.buffer.len() < count && max_bytes > 0 {
+            let start = before.saturating_sub(CHUNK_ENTRIES as u64).max(floor);
+            let (mut from, mut found) = (start, Vec::new());
+            while from < before {
+                let chunk = self.read_source(from, catch_up).await;
+                let Some(chunk) = chunk.filter(|chunk| chunk.next > from) else {
+                    return;
+                };
+                (from, max_bytes) = (chunk.next, max_bytes.saturating_sub(chunk.bytes()));
+                let entries = chunk.entries.into_iter();
+                found.extend(entries.filter(|entry| entry.position < before && filter(entry)));
+            }
+            for entry in found.into_iter().rev().take(count - self.buffer.len()) {
+                self.buffered_bytes += entry.bytes;
+                self.buffer.push_front(entry);
+            }
+            before = start;
+        }
+    }
+
+    fn read_tail(&self) -> Option<(Entries<S>, u64)> {
+        let ring = self.tail.ring.lock();
+        (self.scanned >= ring.first).then(|| (ring.since(self.scanned), ring.next))
+    }
+
+    async fn read_source(&mut self, from: u64, catch_up: &Semaphore) -> Option<Chunk<S::Item>> {
+        let _permit = catch_up.acquire().await.ok()?;
+        let read = timeout(
+            CATCH_UP_TIMEOUT,
+            self.tail.source.read(from, Duration::ZERO),
+        )
+        .await;
+        let read = read.unwrap_or_else(|_| Err(MonitorError::unavailable("the read timed out")));
+        self.error = read.as_ref().err().cloned();
+        if self.error.is_some() {
+            self.retry_at = Instant::now() + RETRY_INTERVAL;
+        }
+        read.ok()
+    }
+
+    fn accept(&mut self, entries: Entries<S>, next: u64, filter: &Filter<S::Item>) {
+        for entry in entries.into_iter().filter(|entry| filter(entry)) {
+            self.buffered_bytes += entry.bytes;
+            self.buffer.push_back(entry);
+        }
+        self.scanned = self.scanned.max(next);
+    }
+}
+
+type Entries<S> = Vec<Arc<Entry<<S as Source>::Item>>>;

@@ -1,0 +1,63 @@
+//! One ordered log that can be merged with others: a partition, a node's feed, the audit log.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::Timestamp;
+
+use crate::error::MonitorError;
+
+/// The most entries of one read.
+pub(crate) const CHUNK_ENTRIES: usize = 1000;
+
+/// A log whose entries have growing positions.
+pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
+    type Item: Debug + Send + Sync + 'static;
+
+    /// Its key in a cursor.
+    fn key(&self) -> String;
+
+    /// Its name for people, such as `node 3`.
+    fn label(&self) -> String;
+
+    /// Reads the entries from a position on, and waits up to `wait` for the first.
+    fn read(
+        &self,
+        from: u64,
+        wait: Duration,
+    ) -> impl Future<Output = Result<Chunk<Self::Item>, MonitorError>> + Send;
+
+    /// The number of entries between two positions.
+    fn distance(&self, from: u64, to: u64) -> u64 {
+        to.saturating_sub(from)
+    }
+}
+
+/// One entry, shared by all its readers.
+#[derive(Debug)]
+pub(crate) struct Entry<T> {
+    pub(crate) position: u64,
+    pub(crate) time: Timestamp,
+    /// About the memory that it takes.
+    pub(crate) bytes: usize,
+    pub(crate) item: T,
+}
+
+/// The result of one read.
+#[derive(Debug)]
+pub(crate) struct Chunk<T> {
+    pub(crate) entries: Vec<Arc<Entry<T>>>,
+    /// Where to read on.
+    pub(crate) next: u64,
+    /// The position of the next entry that the log will get.
+    pub(crate) end: u64,
+    /// Entries before these that were asked for and are no longer kept.
+    pub(crate) missed: u64,
+}
+
+impl<T> Chunk<T> {
+    pub(crate) fn bytes(&self) -> usize {
+        self.entries.iter().map(|entry| entry.bytes).sum()
+    }
+}

@@ -1,0 +1,186 @@
+//! The newest entries of a source, read once for all readers at this node.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::source::{CHUNK_ENTRIES, Chunk, Entry, Source};
+use crate::error::MonitorError;
+
+/// How long one read waits for an entry.
+const LONG_POLL: Duration = Duration::from_secs(10);
+/// The pause between reads, so that a busy source is read in few large chunks.
+const READ_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause after a failed read.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// A chunk of this size was probably cut short, so the next is read at once.
+const LARGE_CHUNK_BYTES: usize = 512 << 10;
+/// A tail that is this many entries behind jumps to the end; readers that want those read them themselves.
+const MAX_TAIL_LAG: u64 = 20_000;
+/// Reads behind the tails that may run at once.
+const CATCH_UP_READS: usize = 2;
+
+/// The tails of one hub's partitions, or of its feed.
+#[derive(Debug)]
+pub(crate) struct Tails<S: Source> {
+    open: Mutex<HashMap<String, Weak<Tail<S>>>>,
+    /// Changes whenever a tail has new entries or another state.
+    news: watch::Sender<()>,
+    pub(super) catch_up: Semaphore,
+    runtime: Handle,
+}
+
+/// Follows a source for as long as a reader holds it.
+#[derive(Debug)]
+pub(super) struct Tail<S: Source> {
+    pub(super) source: S,
+    pub(super) ring: Arc<Mutex<Ring<S::Item>>>,
+    _task: AbortOnDropHandle<()>,
+}
+
+/// All entries from `first` up to `next`.
+#[derive(Debug)]
+pub(super) struct Ring<T> {
+    entries: VecDeque<Arc<Entry<T>>>,
+    bytes: usize,
+    pub(super) first: u64,
+    pub(super) next: u64,
+    /// Why the last read failed.
+    pub(super) error: Option<MonitorError>,
+}
+
+// === impl Tails ===
+
+impl<S: Source> Tails<S> {
+    pub(crate) fn new(runtime: Handle) -> Self {
+        Tails {
+            open: Mutex::default(),
+            news: watch::Sender::new(()),
+            catch_up: Semaphore::new(CATCH_UP_READS),
+            runtime,
+        }
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<()> {
+        self.news.subscribe()
+    }
+
+    /// The tail of a source. A new one begins at `end`, or with the error by which that is not known.
+    pub(super) fn open(
+        &self,
+        source: S,
+        end: Result<u64, MonitorError>,
+        max_bytes: usize,
+    ) -> Arc<Tail<S>> {
+        let mut open = self.open.lock();
+        if let Some(tail) = open.get(&source.key()).and_then(Weak::upgrade) {
+            return tail;
+        }
+        let mut ring = Ring::at(*end.as_ref().unwrap_or(&0));
+        ring.error = end.err();
+        let ring = Arc::new(Mutex::new(ring));
+        let task = follow(
+            source.clone(),
+            Arc::clone(&ring),
+            self.news.clone(),
+            max_bytes,
+        );
+        let tail = Arc::new(Tail {
+            source,
+            ring,
+            _task: AbortOnDropHandle::new(self.runtime.spawn(task)),
+        });
+        open.insert(tail.source.key(), Arc::downgrade(&tail));
+        tail
+    }
+}
+
+async fn follow<S: Source>(
+    source: S,
+    ring: Arc<Mutex<Ring<S::Item>>>,
+    news: watch::Sender<()>,
+    max_bytes: usize,
+) {
+    loop {
+        let (from, was_failing) = {
+            let ring = ring.lock();
+            (ring.next, ring.error.is_some())
+        };
+        let wait = if was_failing {
+            Duration::ZERO
+        } else {
+            LONG_POLL
+        };
+        let pause = match source.read(from, wait).await {
+            Ok(chunk) => {
+                let lag = source.distance(chunk.next, chunk.end);
+                let is_cut =
+                    chunk.entries.len() >= CHUNK_ENTRIES || chunk.bytes() >= LARGE_CHUNK_BYTES;
+                match lag > MAX_TAIL_LAG {
+                    true => *ring.lock() = Ring::at(chunk.end),
+                    false => ring.lock().append(chunk, max_bytes),
+                }
+                if is_cut && lag > 0 {
+                    Duration::ZERO
+                } else {
+                    READ_INTERVAL
+                }
+            }
+            Err(error) => {
+                ring.lock().error = Some(error);
+                RETRY_INTERVAL
+            }
+        };
+        news.send_replace(());
+        sleep(pause).await;
+    }
+}
+
+// === impl Ring ===
+
+impl<T> Ring<T> {
+    fn at(position: u64) -> Self {
+        Ring {
+            entries: VecDeque::new(),
+            bytes: 0,
+            first: position,
+            next: position,
+            error: None,
+        }
+    }
+
+    /// Adds a chunk, which is kept whole, and drops older entries above the limit.
+    fn append(&mut self, chunk: Chunk<T>, max_bytes: usize) {
+        if chunk.missed > 0 {
+            *self = Ring::at(
+                chunk
+                    .entries
+                    .first()
+                    .map_or(chunk.next, |entry| entry.position),
+            );
+        }
+        self.bytes += chunk.bytes();
+        while self.bytes > max_bytes
+            && let Some(oldest) = self.entries.pop_front()
+        {
+            self.bytes -= oldest.bytes;
+            self.first = oldest.position + 1;
+        }
+        self.entries.extend(chunk.entries);
+        (self.next, self.error) = (chunk.next, None);
+    }
+
+    /// The entries from a position on, which is not before `first`.
+    pub(super) fn since(&self, position: u64) -> Vec<Arc<Entry<T>>> {
+        let start = self
+            .entries
+            .partition_point(|entry| entry.position < position);
+        self.entries.range(start..).cloned().collect()
+    }
+}

@@ -1,0 +1,175 @@
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+use super::*;
+
+/// A log in memory whose items are their times.
+#[derive(Debug, Clone, Default)]
+struct Log {
+    key: &'static str,
+    times: Arc<Mutex<Vec<u64>>>,
+    reads: Arc<AtomicUsize>,
+    is_down: Arc<AtomicBool>,
+}
+
+impl Log {
+    fn new(key: &'static str, times: impl IntoIterator<Item = u64>) -> Log {
+        let log = Log {
+            key,
+            ..Log::default()
+        };
+        log.append(times);
+        log
+    }
+
+    fn append(&self, times: impl IntoIterator<Item = u64>) {
+        self.times.lock().extend(times);
+    }
+
+    fn end(&self) -> u64 {
+        self.times.lock().len() as u64
+    }
+}
+
+impl Source for Log {
+    type Item = u64;
+
+    fn key(&self) -> String {
+        self.key.to_owned()
+    }
+
+    fn label(&self) -> String {
+        format!("log {}", self.key)
+    }
+
+    async fn read(&self, from: u64, _: Duration) -> Result<Chunk<u64>, MonitorError> {
+        if self.is_down.load(Ordering::Relaxed) {
+            return Err(MonitorError::unavailable("down"));
+        }
+        let times = self.times.lock();
+        let entries = (from..).zip(times.iter().skip(from as usize).take(CHUNK_ENTRIES));
+        let entries = entries.map(|(position, &item)| {
+            let time = Timestamp(item);
+            Arc::new(Entry {
+                position,
+                time,
+                bytes: 10,
+                item,
+            })
+        });
+        let entries: Vec<_> = entries.collect();
+        self.reads
+            .fetch_add(usize::from(!entries.is_empty()), Ordering::Relaxed);
+        let (next, end) = (from + entries.len() as u64, times.len() as u64);
+        Ok(Chunk {
+            entries,
+            next,
+            end,
+            missed: 0,
+        })
+    }
+}
+
+fn tails() -> Arc<Tails<Log>> {
+    Arc::new(Tails::new(Handle::current()))
+}
+
+/// A reader of the even items.
+async fn reader(tails: &Arc<Tails<Log>>, logs: &[&Log], start: Start, rate: u32) -> Merge<Log> {
+    let filter = Box::new(|entry: &Entry<u64>| entry.item.is_multiple_of(2));
+    let mut merge = Merge::new(Arc::clone(tails), 1000, filter, NonZeroU32::new(rate));
+    let openings = logs.iter().map(|&log| Opening {
+        source: log.clone(),
+        position: match &start {
+            Start::Earliest => 0,
+            Start::Cursor(cursor) => cursor.position(log.key).unwrap(),
+            _ => log.end(),
+        },
+        floor: 0,
+        end: Ok(log.end()),
+    });
+    merge.open(openings.collect(), &start).await;
+    merge
+}
+
+/// The items and the number of skipped ones, until nothing comes for five seconds.
+async fn drain(merge: &mut Merge<Log>) -> (Vec<u64>, u64) {
+    let (mut items, mut skipped) = (Vec::new(), 0);
+    loop {
+        let batch = merge.next(300, Duration::from_secs(5)).await;
+        if batch.entries.is_empty() && batch.position.skipped == 0 {
+            return (items, skipped);
+        }
+        items.extend(batch.entries.iter().map(|(entry, _)| entry.item));
+        skipped += batch.position.skipped;
+    }
+}
+
+fn even(range: std::ops::Range<u64>) -> Vec<u64> {
+    range.step_by(2).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_comes_in_order_of_time_and_resumes_after_any_entry() {
+    let dense = Log::new("a", (0..9000).filter(|time| time % 7 != 0));
+    let sparse = Log::new("b", (0..9000).filter(|time| time % 7 == 0));
+    let (tails, logs) = (tails(), [&dense, &sparse]);
+    let mut first = reader(&tails, &logs, Start::Earliest, 0).await;
+    assert_eq!(drain(&mut first).await, (even(0..9000), 0));
+
+    let mut second = reader(&tails, &logs, Start::Earliest, 0).await;
+    let batch = second.next(100, Duration::ZERO).await;
+    assert!(batch.position.more);
+    let cursor = Start::Cursor(batch.entries[49].1.parse().unwrap());
+    let mut third = reader(&tails, &logs, cursor, 0).await;
+    assert_eq!(drain(&mut third).await, (even(100..9000), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn live_readers_share_one_read() {
+    let (tails, log) = (tails(), Log::new("a", 0..10));
+    let mut readers = Vec::new();
+    for _ in 0..10 {
+        readers.push(reader(&tails, &[&log], Start::Latest, 0).await);
+    }
+    log.append(10..50);
+    for reader in &mut readers {
+        assert_eq!(drain(reader).await, (even(10..50), 0));
+    }
+    assert_eq!(log.reads.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reader_loses_nothing_and_one_with_a_rate_gets_the_newest_and_a_count() {
+    let (tails, log) = (tails(), Log::new("a", []));
+    let mut exact = reader(&tails, &[&log], Start::Latest, 0).await;
+    let mut rated = reader(&tails, &[&log], Start::Latest, 5).await;
+    log.append(0..10_000);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(drain(&mut exact).await, (even(0..10_000), 0));
+    // The 9,000 before the tail's last chunk were not looked at; of its 500 matches 5 are left.
+    assert_eq!(drain(&mut rated).await, (even(9990..10_000), 9000 + 495));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_entries_are_the_newest_of_all_sources_whatever_the_rate() {
+    let (old, new) = (Log::new("a", 0..3000), Log::new("b", 3000..3010));
+    let mut merge = reader(&tails(), &[&new, &old], Start::Last(800), 1).await;
+    assert_eq!(drain(&mut merge).await, (even(1410..3010), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_that_is_down_is_named_holds_up_no_other_and_is_caught_up_with() {
+    let (up, down) = (Log::new("a", 10..14), Log::new("b", 0..4));
+    down.is_down.store(true, Ordering::Relaxed);
+    let mut merge = reader(&tails(), &[&up, &down], Start::Earliest, 0).await;
+    let batch = merge.next(10, Duration::ZERO).await;
+    assert_eq!(batch.entries.len(), 2);
+    assert_eq!(batch.position.unavailable, ["log b"]);
+    down.is_down.store(false, Ordering::Relaxed);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(drain(&mut merge).await, (even(0..4), 0));
+    assert!(merge.take_position().unavailable.is_empty());
+}

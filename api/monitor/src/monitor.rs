@@ -1,0 +1,114 @@
+//! The state that the readers and writers at one listener share.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roost_admin::monitor::{ConsumerLag, Overview};
+use roost_edge::Edge;
+use roost_model::{Permissions, UnitId};
+
+use crate::audit::{AuditWriter, Change};
+use crate::error::MonitorError;
+use crate::feed::{FeedFilter, FeedReader, FeedSource};
+use crate::merge::{Start, Tails};
+use crate::overview::{self, Overviews};
+use crate::telemetry::{Partition, TelemetryFilter, TelemetryReader};
+use crate::viewers::Viewers;
+
+/// The entry to monitoring. Cheap to clone. Every method takes an [`Edge`] that is pinned to the hub in question, and
+/// sees nothing of another hub.
+#[derive(Debug, Clone, Default)]
+pub struct Monitor {
+    hubs: Arc<Mutex<BTreeMap<UnitId, Arc<HubMonitor>>>>,
+}
+
+/// Made on first use, and dropped when the hub is deleted.
+#[derive(Debug)]
+struct HubMonitor {
+    partitions: Arc<Tails<Partition>>,
+    telemetry_viewers: Viewers,
+    feeds: Arc<Tails<FeedSource>>,
+    feed_viewers: Viewers,
+    overviews: Overviews,
+    audit: AuditWriter,
+}
+
+impl Monitor {
+    /// Opens a reader of the events of all partitions. With a `rate` it gets at most so many a second, the newest
+    /// ones, and a count of the others; without one it gets all.
+    ///
+    /// # Errors
+    /// 400004 for an unknown partition or a cursor that does not fit, 429001 when there are too many readers, 503001
+    /// when a partition has no leader.
+    pub async fn telemetry(
+        &self,
+        edge: &Edge,
+        filter: TelemetryFilter,
+        start: &Start,
+        rate: Option<NonZeroU32>,
+    ) -> Result<TelemetryReader, MonitorError> {
+        let hub = self.hub(edge);
+        let shared = (Arc::clone(&hub.partitions), hub.telemetry_viewers.admit()?);
+        TelemetryReader::open(edge.client(), shared, filter, start, rate).await
+    }
+
+    /// Opens a reader of the feed, with the categories that `permissions` allow. `rate` is as for telemetry.
+    ///
+    /// # Errors
+    /// 400004 for a cursor that does not fit, 401002 for a category that the caller may not see, 429001 when there are
+    /// too many readers.
+    pub async fn feed(
+        &self,
+        edge: &Edge,
+        permissions: Permissions,
+        filter: FeedFilter,
+        start: &Start,
+        rate: Option<NonZeroU32>,
+    ) -> Result<FeedReader, MonitorError> {
+        let hub = self.hub(edge);
+        let shared = (Arc::clone(&hub.feeds), hub.feed_viewers.admit()?);
+        FeedReader::open(edge.client(), shared, (filter, permissions), start, rate).await
+    }
+
+    /// The hub's numbers from all nodes that answer, at most half a second old.
+    pub async fn overview(&self, edge: &Edge) -> Arc<Overview> {
+        let hub = self.hub(edge);
+        hub.overviews.get(edge.client()).await
+    }
+
+    /// The lag of all consumer groups.
+    pub async fn lag(&self, edge: &Edge) -> ConsumerLag {
+        overview::lag(edge.client()).await
+    }
+
+    /// Records a change in the feed, and queues it for the audit log if an operator made it. Never waits.
+    pub fn record_change(&self, edge: &Edge, change: Change) {
+        if let Some((kind, operation)) = change.record(edge) {
+            self.hub(edge).audit.push(kind, operation);
+        }
+    }
+
+    fn hub(&self, edge: &Edge) -> Arc<HubMonitor> {
+        let mut hubs = self.hubs.lock();
+        let hub = hubs.entry(edge.unit().id()).or_insert_with(|| {
+            let (all, unit) = (Arc::downgrade(&self.hubs), edge.unit().clone());
+            edge.runtime().spawn(async move {
+                unit.deleted().await;
+                if let Some(all) = all.upgrade() {
+                    all.lock().remove(&unit.id());
+                }
+            });
+            Arc::new(HubMonitor {
+                partitions: Arc::new(Tails::new(edge.runtime().clone())),
+                telemetry_viewers: Viewers::new(edge.hub_label(), "telemetry"),
+                feeds: Arc::new(Tails::new(edge.runtime().clone())),
+                feed_viewers: Viewers::new(edge.hub_label(), "feed"),
+                overviews: Overviews::default(),
+                audit: AuditWriter::start(edge.client()),
+            })
+        });
+        Arc::clone(hub)
+    }
+}

@@ -1,0 +1,152 @@
+//! The numbers of a hub from all nodes, computed once for all who ask at about the same time.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_actors::{HubClient, NodeReport, ReplicaReport};
+use roost_admin::monitor::{
+    ConsumerLag, NodeOverview, Overview, PartitionOverview, ReplicaOverview,
+};
+use roost_model::{NodeId, PartitionId};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::lag::{EventTimes, consumer_lag};
+use crate::refusals::RecentRefusals;
+use crate::survey::Survey;
+
+/// How long an overview is given out again.
+const OVERVIEW_LIFETIME: Duration = Duration::from_millis(500);
+/// How long the overview waits for a node.
+const OVERVIEW_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long it then waits for the times of unread events.
+const AGES_TIMEOUT: Duration = Duration::from_millis(150);
+/// Both timeouts for a caller that asks for the lag alone.
+pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What is kept between the overviews of one hub.
+#[derive(Debug, Default)]
+pub(crate) struct Overviews(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    latest: Option<(Instant, Arc<Overview>)>,
+    times: EventTimes,
+    refusals: RecentRefusals,
+}
+
+impl Overviews {
+    pub(crate) async fn get(&self, hub: &HubClient) -> Arc<Overview> {
+        let mut state = self.0.lock().await;
+        if let Some((made_at, overview)) = &state.latest
+            && made_at.elapsed() < OVERVIEW_LIFETIME
+        {
+            return Arc::clone(overview);
+        }
+        let deadline = Instant::now() + OVERVIEW_TIMEOUT;
+        let (survey, refusals) = tokio::join!(
+            Survey::of(hub, OVERVIEW_TIMEOUT),
+            state.refusals.count(hub, deadline)
+        );
+        let deadline = Instant::now() + AGES_TIMEOUT;
+        let mut consumer_groups =
+            consumer_lag(hub, &survey, |_| true, &mut state.times, deadline).await;
+        consumer_groups
+            .iter_mut()
+            .for_each(|group| group.partitions.clear());
+        let overview = Arc::new(Overview {
+            consumer_groups,
+            refusals,
+            ..overview(hub, &survey)
+        });
+        state.latest = Some((Instant::now(), Arc::clone(&overview)));
+        overview
+    }
+}
+
+/// The lag of all consumer groups, as of now.
+pub(crate) async fn lag(hub: &HubClient) -> ConsumerLag {
+    let survey = Survey::of(hub, LAG_TIMEOUT).await;
+    let (mut times, deadline) = (EventTimes::new(), Instant::now() + LAG_TIMEOUT);
+    ConsumerLag {
+        time: survey.time.to_iso(),
+        consumer_groups: consumer_lag(hub, &survey, |_| true, &mut times, deadline).await,
+        unavailable_nodes: survey.silent_nodes(),
+    }
+}
+
+/// The part that follows from the nodes' reports alone.
+fn overview(hub: &HubClient, survey: &Survey) -> Overview {
+    let partitions = || (0..hub.partition_count()).map(PartitionId);
+    let total = |number: fn(&ReplicaReport) -> u64| -> Option<u64> {
+        partitions()
+            .map(|id| Some(number(survey.partition(id)?.1)))
+            .sum()
+    };
+    let nodes: Vec<_> = survey
+        .nodes
+        .iter()
+        .map(|(id, report)| node(*id, report.as_ref()))
+        .collect();
+    Overview {
+        hub: hub.unit().label(),
+        time: survey.time.to_iso(),
+        answered_by: hub.unit().cluster().me().get(),
+        devices: total(|replica| replica.devices),
+        connected_devices: total(|replica| replica.connected_devices),
+        events: total(|replica| replica.next_sequence.get()),
+        fsync_p99_ms: nodes
+            .iter()
+            .filter_map(|node| node.fsync_p99_ms)
+            .reduce(f64::max),
+        nodes,
+        partitions: partitions()
+            .map(|id| partition(id, survey.partition(id)))
+            .collect(),
+        consumer_groups: Vec::new(),
+        throttles: Vec::new(),
+        refusals: Vec::new(),
+    }
+}
+
+fn node(id: NodeId, report: Option<&NodeReport>) -> NodeOverview {
+    let sync_micros = report.and_then(|report| report.sync_micros);
+    NodeOverview {
+        id: id.get(),
+        answers: report.is_some(),
+        version: report.map(|report| report.version.clone()),
+        connections: report.map(|report| report.sessions),
+        fsync_p50_ms: sync_micros.map(|(median, _)| f64::from(median) / 1000.0),
+        fsync_p99_ms: sync_micros.map(|(_, p99)| f64::from(p99) / 1000.0),
+    }
+}
+
+fn partition(id: PartitionId, best: Option<(NodeId, &ReplicaReport)>) -> PartitionOverview {
+    PartitionOverview {
+        id: id.get(),
+        leader: best
+            .filter(|(_, replica)| replica.leads)
+            .map(|(node, _)| node.get()),
+        term: best.map(|(_, replica)| replica.term),
+        events: best.map(|(_, replica)| replica.next_sequence.get()),
+        replicas: best
+            .map(|(_, replica)| replicas(replica))
+            .unwrap_or_default(),
+    }
+}
+
+fn replicas(report: &ReplicaReport) -> Vec<ReplicaOverview> {
+    let replicated = report.entries_behind.iter().map(|(node, _)| node);
+    let nodes: BTreeSet<&NodeId> = report.voters.iter().chain(replicated).collect();
+    let replica = |node: &NodeId| ReplicaOverview {
+        node: node.get(),
+        votes: report.voters.contains(node),
+        entries_behind: report
+            .entries_behind
+            .iter()
+            .find(|(other, _)| other == node)
+            .and_then(|(_, behind)| *behind),
+    };
+    nodes.into_iter().map(replica).collect()
+}

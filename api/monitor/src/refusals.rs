@@ -1,0 +1,100 @@
+//! The refusals of devices in the last five minutes, counted from the nodes' feeds.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_actors::HubClient;
+use roost_admin::monitor::RefusalCount;
+use roost_model::feed::{Category, FeedPosition, Operation, Severity};
+use roost_model::{ErrorCode, NodeId, Timestamp};
+use tokio::time::{Instant, timeout_at};
+
+const COUNTED_PERIOD: Duration = Duration::from_secs(300);
+/// The most refusals that are kept of one node.
+const MAX_REFUSALS: usize = 10_000;
+
+/// Reads on in each node's feed whenever it is asked.
+#[derive(Debug, Default)]
+pub(crate) struct RecentRefusals(BTreeMap<NodeId, NodeRefusals>);
+
+#[derive(Debug, Default)]
+struct NodeRefusals {
+    position: FeedPosition,
+    /// Each with its time, its code and its device.
+    recent: VecDeque<(Timestamp, u32, Option<String>)>,
+}
+
+impl RecentRefusals {
+    /// Counts by code, with what the nodes tell until `deadline`.
+    pub(crate) async fn count(&mut self, hub: &HubClient, deadline: Instant) -> Vec<RefusalCount> {
+        let nodes = hub.nodes();
+        self.0.retain(|node, _| nodes.contains(node));
+        for node in nodes {
+            self.0.entry(node).or_default();
+        }
+        let reads: Vec<_> = self
+            .0
+            .iter_mut()
+            .map(|(node, refusals)| refusals.read_on(hub, *node, deadline))
+            .collect();
+        join_all(reads).await;
+        let since = hub
+            .unit()
+            .cluster()
+            .clock()
+            .now()
+            .saturating_sub(COUNTED_PERIOD);
+        let mut by_code: BTreeMap<u32, (u64, BTreeSet<&str>)> = BTreeMap::new();
+        for refusals in self.0.values_mut() {
+            refusals.recent.retain(|(time, ..)| *time > since);
+            for (_, code, device) in &refusals.recent {
+                let (count, devices) = by_code.entry(*code).or_default();
+                *count += 1;
+                devices.extend(device.as_deref());
+            }
+        }
+        let counts = by_code
+            .into_iter()
+            .map(|(code, (count, devices))| RefusalCount {
+                code,
+                name: ErrorCode::from_number(code)
+                    .map_or("Unknown", ErrorCode::name)
+                    .to_owned(),
+                count,
+                devices: devices.len() as u64,
+            });
+        let mut counts: Vec<_> = counts.collect();
+        counts.sort_by_key(|refusals| std::cmp::Reverse(refusals.count));
+        counts
+    }
+}
+
+impl NodeRefusals {
+    async fn read_on(&mut self, hub: &HubClient, node: NodeId, deadline: Instant) {
+        while let Ok(Ok(page)) =
+            timeout_at(deadline, hub.read_feed(node, self.position, Duration::ZERO)).await
+        {
+            self.position = page.next;
+            let is_last = page.operations.is_empty() || Instant::now() >= deadline;
+            self.recent
+                .extend(page.operations.into_iter().filter_map(refusal));
+            self.recent
+                .drain(..self.recent.len().saturating_sub(MAX_REFUSALS));
+            if is_last {
+                return;
+            }
+        }
+    }
+}
+
+fn refusal(operation: Operation) -> Option<(Timestamp, u32, Option<String>)> {
+    let is_of_device = matches!(
+        operation.category,
+        Category::Connections | Category::DeviceTelemetry
+    );
+    let code = operation
+        .code
+        .filter(|_| is_of_device && operation.level == Severity::Error)?;
+    Some((operation.time, code, operation.device_id))
+}

@@ -1,0 +1,141 @@
+//! Back ends' requests as records of the feed, under IoT Hub's names.
+//!
+//! Source: "Monitoring Azure IoT Hub data reference", resource logs.
+
+use std::time::Duration;
+
+use roost_edge::Edge;
+use roost_model::feed::{Category, Operation, Severity};
+
+/// Bytes of an id that are recorded; a longer one was refused for its length.
+const MAX_ID_BYTES: usize = 128;
+
+/// An answered request of a back end that is no operator's change.
+#[derive(Debug, Clone, Default)]
+pub struct Request<'a> {
+    pub method: &'a str,
+    /// The path as the table of routes writes it.
+    pub template: &'a str,
+    /// The path's parameter `id`.
+    pub device: Option<&'a str>,
+    /// The path's parameter `mid`.
+    pub module: Option<&'a str>,
+    pub status: u16,
+    pub code: Option<u32>,
+    pub tracking_id: Option<String>,
+    pub reason: Option<String>,
+    /// The caller, if its credential was accepted.
+    pub by: Option<String>,
+    pub peer: String,
+    pub duration: Duration,
+}
+
+/// Records a request in this node's feed, if it has a category. Reads of jobs, configurations, files, the registry
+/// and queues are recorded only when they fail.
+pub fn record_request(edge: &Edge, request: Request<'_>) {
+    if let Some(operation) = request.operation() {
+        edge.client().record(operation);
+    }
+}
+
+impl Request<'_> {
+    fn operation(self) -> Option<Operation> {
+        let (category, name, is_always_recorded) = classify(self.method, self.template)?;
+        let has_failed = self.status >= 400;
+        if !has_failed && !is_always_recorded {
+            return None;
+        }
+        let operation = Operation::new(category, name).via("https", &self.peer);
+        let mut operation = operation.with("statusCode", self.status);
+        if has_failed {
+            operation =
+                operation.because(Severity::Error, self.reason.as_deref().unwrap_or("refused"));
+        }
+        if let Some(by) = &self.by {
+            operation = operation.with("by", by);
+        }
+        let id = |id: &str| id[..id.floor_char_boundary(MAX_ID_BYTES)].to_owned();
+        match (category, self.device) {
+            (Category::JobsOperations | Category::Configurations, Some(name)) => {
+                operation = operation.with("name", id(name));
+            }
+            _ => {
+                (operation.device_id, operation.module_id) =
+                    (self.device.map(id), self.module.map(id))
+            }
+        }
+        operation.duration_ms = u64::try_from(self.duration.as_millis()).ok();
+        (operation.code, operation.tracking_id) = (self.code, self.tracking_id);
+        Some(operation)
+    }
+}
+
+/// The category, the operation's name, and whether successes are recorded.
+fn classify(method: &str, template: &str) -> Option<(Category, &'static str, bool)> {
+    let mut segments = template.split('/').skip(1);
+    let (first, last) = (segments.next()?, segments.last().unwrap_or_default());
+    Some(match (method, first, last) {
+        ("POST", "twins", "methods") | ("POST", "digitaltwins", _) => {
+            (Category::DirectMethods, "send", true)
+        }
+        (_, "twins", "configurations") => return None,
+        ("GET", "twins" | "digitaltwins", _) => (Category::C2DTwinOperations, "read", true),
+        ("PATCH", "twins" | "digitaltwins", _) => (Category::C2DTwinOperations, "update", true),
+        ("PUT", "twins", _) => (Category::C2DTwinOperations, "replace", true),
+        ("POST", "devices", "query") => (Category::TwinQueries, "query", true),
+        ("POST", "devices", "devicebound") => (Category::C2DCommands, "send", false),
+        ("DELETE", "devices", "commands") => (Category::C2DCommands, "purge", true),
+        ("GET", "devices", "" | "{id}" | "modules" | "{mid}") => {
+            (Category::DeviceIdentityOperations, "get", false)
+        }
+        ("GET", "jobs", _) => (Category::JobsOperations, "get", false),
+        ("GET", "configurations", _) => (Category::Configurations, "ReadConfiguration", false),
+        ("GET" | "PUT", "files", _) => (Category::FileUploadOperations, "transfer", false),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn recorded(
+        method: &str,
+        template: &str,
+        status: u16,
+    ) -> Option<(Category, String, Option<String>)> {
+        let device = Some("x");
+        let request = Request {
+            method,
+            template,
+            device,
+            status,
+            ..Request::default()
+        };
+        request
+            .operation()
+            .map(|one| (one.category, one.operation, one.device_id))
+    }
+
+    #[test]
+    fn requests_have_the_categories_of_iot_hub() {
+        let of_device =
+            |category, name: &str| Some((category, name.to_owned(), Some("x".to_owned())));
+        let method = recorded("POST", "/twins/{id}/modules/{mid}/methods", 200);
+        assert_eq!(method, of_device(Category::DirectMethods, "send"));
+        assert_eq!(
+            recorded("PATCH", "/twins/{id}", 200),
+            of_device(Category::C2DTwinOperations, "update")
+        );
+        assert_eq!(recorded("GET", "/devices/{id}", 200), None);
+        assert_eq!(
+            recorded("GET", "/devices/{id}", 404),
+            of_device(Category::DeviceIdentityOperations, "get")
+        );
+        assert_eq!(
+            recorded("GET", "/jobs/v2/{id}", 404),
+            Some((Category::JobsOperations, "get".to_owned(), None))
+        );
+        assert_eq!(recorded("GET", "/admin/events", 400), None);
+    }
+}

@@ -1,0 +1,76 @@
+//! The reports of all nodes about one hub, asked for at one moment.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_actors::{HubClient, NodeReport, ReaderPosition, ReplicaReport};
+use roost_model::{NodeId, PartitionId, Timestamp};
+
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(crate) time: Timestamp,
+    /// None for a node that did not answer.
+    pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
+    /// For each partition the node whose replica speaks for it, and that replica's index in its report.
+    best_replicas: BTreeMap<PartitionId, (NodeId, usize)>,
+}
+
+impl Survey {
+    pub(crate) async fn of(hub: &HubClient, timeout: Duration) -> Survey {
+        let time = hub.unit().cluster().clock().now();
+        let asked = hub
+            .nodes()
+            .into_iter()
+            .map(|node| async move { (node, hub.node_report(node, timeout).await.ok()) });
+        let nodes: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
+        let mut replicas = Vec::new();
+        for (node, report) in &nodes {
+            for (index, replica) in report
+                .iter()
+                .flat_map(|report| &report.replicas)
+                .enumerate()
+            {
+                // A deposed leader has a lower term than its successor.
+                let rank = (replica.leads, replica.term, replica.next_sequence);
+                replicas.push((rank, replica.partition, (*node, index)));
+            }
+        }
+        replicas.sort_unstable();
+        // The best replica of a partition comes last, and replaces the others.
+        let best_replicas = replicas
+            .into_iter()
+            .map(|(_, partition, at)| (partition, at))
+            .collect();
+        Survey {
+            time,
+            nodes,
+            best_replicas,
+        }
+    }
+
+    /// The leader's replica of a partition, or else the most advanced one, and its node.
+    pub(crate) fn partition(&self, partition: PartitionId) -> Option<(NodeId, &ReplicaReport)> {
+        let (node, index) = *self.best_replicas.get(&partition)?;
+        Some((node, self.nodes.get(&node)?.as_ref()?.replicas.get(index)?))
+    }
+
+    /// That replica of each partition of which any answers.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = &ReplicaReport> {
+        let partitions = self.best_replicas.keys();
+        partitions.filter_map(|partition| Some(self.partition(*partition)?.1))
+    }
+
+    pub(crate) fn reports(&self) -> impl Iterator<Item = &NodeReport> {
+        self.nodes.values().flatten()
+    }
+
+    pub(crate) fn readers(&self) -> impl Iterator<Item = &ReaderPosition> {
+        self.reports().flat_map(|report| &report.readers)
+    }
+
+    pub(crate) fn silent_nodes(&self) -> Vec<u64> {
+        let silent = self.nodes.iter().filter(|(_, report)| report.is_none());
+        silent.map(|(node, _)| node.get()).collect()
+    }
+}

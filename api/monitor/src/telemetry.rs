@@ -1,0 +1,306 @@
+//! The events of all partitions as one stream, filtered by device, source and text.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use roost_actors::{HubClient, ReadFrom, StoredEvent};
+use roost_admin::monitor::StreamPosition;
+use roost_model::{
+    DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber, partition_of,
+};
+
+use crate::error::MonitorError;
+use crate::merge::{
+    Batch, CHUNK_ENTRIES, Chunk, Cursor, Entry, Merge, Opening, Source, Start, Tails,
+};
+use crate::viewers::Viewer;
+
+/// The memory of the tails of all partitions of a hub.
+const TAILS_BYTES: usize = 16 << 20;
+/// Events of each partition that [`Start::Last`] looks through.
+const LOOK_BACK_EVENTS: u64 = 5000;
+/// About the memory of an event besides its record.
+const EVENT_OVERHEAD_BYTES: usize = 256;
+
+/// Which events a reader wants. An empty set means all.
+#[derive(Debug, Clone, Default)]
+pub struct TelemetryFilter {
+    /// Devices, each with its modules.
+    pub devices: BTreeSet<DeviceId>,
+    pub sources: BTreeSet<MessageSource>,
+    pub partitions: BTreeSet<PartitionId>,
+    /// Text that the body, or an application property written `name=value`, contains in any case.
+    pub text: Option<String>,
+}
+
+/// One reader of the merged stream.
+#[derive(Debug)]
+pub struct TelemetryReader {
+    merge: Merge<Partition>,
+    viewer: Viewer,
+}
+
+/// An event that all readers at this node share.
+#[derive(Debug, Clone)]
+pub struct SharedEvent(Arc<Entry<Event>>);
+
+/// One partition as a source.
+#[derive(Debug, Clone)]
+pub(crate) struct Partition {
+    hub: HubClient,
+    id: PartitionId,
+}
+
+/// A stored event, with what the first reader that needs it computes for all.
+#[derive(Debug)]
+pub(crate) struct Event {
+    partition: PartitionId,
+    stored: StoredEvent,
+    searchable: OnceLock<String>,
+    rendered: OnceLock<Result<String, RecordError>>,
+}
+
+// === impl TelemetryReader ===
+
+impl TelemetryReader {
+    pub(crate) async fn open(
+        hub: &HubClient,
+        (tails, viewer): (Arc<Tails<Partition>>, Viewer),
+        mut filter: TelemetryFilter,
+        start: &Start,
+        rate: Option<NonZeroU32>,
+    ) -> Result<Self, MonitorError> {
+        let count = hub.partition_count();
+        let partitions = filter.partitions_to_read(count)?;
+        let openings = partitions.into_iter().map(|id| {
+            let hub = hub.clone();
+            Partition { hub, id }.opening(start)
+        });
+        let openings = try_join_all(openings).await?;
+        filter.text = filter.text.map(|text| text.to_lowercase());
+        let filter = Box::new(move |entry: &Entry<Event>| filter.matches(&entry.item));
+        let mut merge = Merge::new(tails, TAILS_BYTES / usize::from(count.max(1)), filter, rate);
+        merge.open(openings, start).await;
+        Ok(TelemetryReader { merge, viewer })
+    }
+
+    /// The position before the first batch.
+    pub fn position(&mut self) -> StreamPosition {
+        self.merge.take_position()
+    }
+
+    /// Reads up to `max` events, and waits up to `wait` for the first. Not cancel-safe.
+    ///
+    /// # Errors
+    /// 500001 when a partition cannot be read at any replica, 401001 when the hub is deleted.
+    pub async fn next(
+        &mut self,
+        max: usize,
+        wait: Duration,
+    ) -> Result<Batch<SharedEvent>, MonitorError> {
+        if let Some(failure) = self.merge.failure() {
+            return Err(failure.clone());
+        }
+        let batch = self.merge.next(max, wait).await;
+        self.viewer.count_skipped(batch.position.skipped);
+        Ok(batch.map(SharedEvent))
+    }
+}
+
+// === impl SharedEvent ===
+
+impl SharedEvent {
+    /// The event as `render` writes it. Only the first reader's `render` runs, so all must pass the same.
+    ///
+    /// # Errors
+    /// The stored record is damaged.
+    pub fn rendered(
+        &self,
+        render: fn(PartitionId, &StoredEvent) -> Result<String, RecordError>,
+    ) -> Result<&str, RecordError> {
+        let event = &self.0.item;
+        let rendered = event
+            .rendered
+            .get_or_init(|| render(event.partition, &event.stored));
+        rendered.as_deref().map_err(|error| *error)
+    }
+}
+
+// === impl TelemetryFilter ===
+
+impl TelemetryFilter {
+    /// A device's events are all in one partition, so the others are not read.
+    fn partitions_to_read(&self, count: u16) -> Result<Vec<PartitionId>, MonitorError> {
+        if count == 0 {
+            return Err(MonitorError::unavailable("the cluster is not formed yet"));
+        }
+        if let Some(unknown) = self.partitions.iter().find(|id| id.get() >= count) {
+            let reason = format!("there is no partition {unknown}, the hub has {count}");
+            return Err(MonitorError::invalid(reason));
+        }
+        let homes: BTreeSet<_> = self
+            .devices
+            .iter()
+            .map(|device| partition_of(device, count))
+            .collect();
+        let named = (0..count)
+            .map(PartitionId)
+            .filter(|id| admits(&self.partitions, id));
+        let (read, without_device): (Vec<_>, Vec<_>) = named.partition(|id| admits(&homes, id));
+        // A stream that can have no event still needs a cursor.
+        Ok(if read.is_empty() {
+            without_device
+        } else {
+            read
+        })
+    }
+
+    fn matches(&self, event: &Event) -> bool {
+        let record = &event.stored.record;
+        // The key is the device's id, and for a module a zero byte and the module's id.
+        let device = record.identity_key().split(|byte| *byte == 0).next();
+        let is_device = |wanted: &DeviceId| Some(wanted.as_str().as_bytes()) == device;
+        admits(&self.sources, &record.source())
+            && (self.devices.is_empty() || self.devices.iter().any(is_device))
+            && self
+                .text
+                .as_deref()
+                .is_none_or(|text| event.searchable().contains(text))
+    }
+}
+
+fn admits<T: Ord>(set: &BTreeSet<T>, value: &T) -> bool {
+    set.is_empty() || set.contains(value)
+}
+
+impl Event {
+    /// The body and a line for each application property, in lower case.
+    fn searchable(&self) -> &str {
+        self.searchable.get_or_init(|| {
+            let Ok(event) = self.stored.record.event() else {
+                return String::new();
+            };
+            let mut text = String::from_utf8_lossy(&event.body).into_owned();
+            for (name, value) in &event.properties {
+                text.extend([
+                    "\n",
+                    name.as_str(),
+                    "=",
+                    value.as_deref().unwrap_or_default(),
+                ]);
+            }
+            text.to_lowercase()
+        })
+    }
+}
+
+// === impl Partition ===
+
+impl Partition {
+    /// Asks the leader where the stream ends, so that a reader sees everything that was acknowledged before.
+    async fn opening(self, start: &Start) -> Result<Opening<Partition>, MonitorError> {
+        let info = match (self.hub.partition_info(self.id).await, start) {
+            (Ok(info), _) => info,
+            // Reading on needs no leader, so one partition without a leader does not hold up the others.
+            (Err(error), Start::Cursor(cursor)) if error.is_transient() => {
+                let position = self.position_in(cursor, u64::MAX)?;
+                return Ok(Opening {
+                    source: self,
+                    position,
+                    floor: position,
+                    end: Err(error.into()),
+                });
+            }
+            (Err(error), _) => return Err(error.into()),
+        };
+        let (begin, end) = (info.begin_sequence.get(), info.next_sequence.get());
+        let position = match start {
+            Start::Latest | Start::Last(_) => end,
+            Start::Earliest => begin,
+            Start::After(time) => {
+                let from = ReadFrom::EnqueuedAfter(*time);
+                let page = self
+                    .hub
+                    .read_events(self.id, from, 1, Duration::ZERO)
+                    .await?;
+                page.events
+                    .first()
+                    .map_or(page.next, |first| first.sequence)
+                    .get()
+            }
+            Start::Cursor(cursor) => self.position_in(cursor, end)?,
+        };
+        Ok(Opening {
+            source: self,
+            position,
+            floor: begin.max(end.saturating_sub(LOOK_BACK_EVENTS)),
+            end: Ok(end),
+        })
+    }
+
+    fn position_in(&self, cursor: &Cursor, end: u64) -> Result<u64, MonitorError> {
+        let id = self.id;
+        match cursor.position(&self.key()) {
+            Some(position) if position <= end => Ok(position),
+            Some(position) => Err(MonitorError::invalid(format!(
+                "the cursor is at event {position} of partition {id}, which ends at {end}: must be a cursor of this hub"
+            ))),
+            None => Err(MonitorError::invalid(format!(
+                "the cursor has no position in partition {id}: must be a cursor of a stream with the same devices and \
+                 partitions"
+            ))),
+        }
+    }
+}
+
+impl Source for Partition {
+    type Item = Event;
+
+    fn key(&self) -> String {
+        self.id.get().to_string()
+    }
+
+    fn label(&self) -> String {
+        format!("partition {}", self.id)
+    }
+
+    async fn read(&self, from: u64, wait: Duration) -> Result<Chunk<Event>, MonitorError> {
+        let position = ReadFrom::Sequence(SequenceNumber(from));
+        let page = self
+            .hub
+            .follow_events(self.id, position, CHUNK_ENTRIES, wait)
+            .await?;
+        let first = page
+            .events
+            .first()
+            .map_or(page.next, |event| event.sequence);
+        let entries = page.events.into_iter().map(|stored| {
+            Arc::new(Entry {
+                position: stored.sequence.get(),
+                time: stored.enqueued_at,
+                bytes: stored.record.raw().len() + EVENT_OVERHEAD_BYTES,
+                item: Event {
+                    partition: self.id,
+                    stored,
+                    searchable: OnceLock::new(),
+                    rendered: OnceLock::new(),
+                },
+            })
+        });
+        Ok(Chunk {
+            entries: entries.collect(),
+            next: page.next.get(),
+            end: page.info.next_sequence.get(),
+            // Not the gap to the first event: a restore skips numbers that no event had.
+            missed: page
+                .info
+                .begin_sequence
+                .min(first)
+                .get()
+                .saturating_sub(from),
+        })
+    }
+}
