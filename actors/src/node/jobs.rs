@@ -125,7 +125,7 @@ pub(crate) struct Downloads {
 impl Context {
     /// The host in links to files.
     pub(crate) fn link_host(&self) -> Option<roost_model::HubName> {
-        let set = roost_model::HubName::parse(&self.job_settings().link_host);
+        let set = roost_model::HubName::parse(&self.stored::<JobSettings>().link_host);
         set.ok().or_else(|| self.hub.name())
     }
 }
