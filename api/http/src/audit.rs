@@ -10,15 +10,17 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use actix_web::http::header;
-use actix_web::{HttpMessage, HttpRequest};
-use roost_edge::Principal;
+use actix_web::{HttpMessage, HttpRequest, web};
+use roost_edge::{Edge, Principal};
 use roost_model::ErrorCode;
+use roost_monitor::{Change, Monitor};
 
 use crate::error::{ApiError, ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
 use crate::params::Params;
 use crate::respond::Answer;
-use crate::route::Route;
+use crate::route::{Access, Route};
+use crate::state::Shared;
 
 /// Characters of a name in a line.
 const LONGEST: usize = 256;
@@ -29,7 +31,7 @@ const LONGEST_DETAILS: usize = 4096;
 static LOG_IS_FULL: AtomicBool = AtomicBool::new(false);
 
 /// A change that is asked for, as its line will tell it. It travels with the request.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Record {
     action: &'static str,
     /// Of the identity, policy, authority, group or node.
@@ -42,7 +44,23 @@ pub(crate) struct Record {
     by: Option<String>,
     peer: String,
     counts: Option<Counts>,
+    is_operators: bool,
+    /// Known once the record has left its request.
+    feed: Option<Feed>,
 }
+
+/// The feed of operations that also gets the change.
+#[derive(Debug, Clone)]
+struct Feed {
+    monitor: Monitor,
+    /// Of the changed hub; of the first one for a change of the cluster.
+    edge: Edge,
+    of_cluster: bool,
+}
+
+/// The policy or device whose credential was accepted, kept with every request.
+#[derive(Debug)]
+pub(crate) struct Accepted(pub(crate) String);
 
 /// How the parts of a change came out that has many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +75,7 @@ pub(crate) struct Pending(HttpRequest);
 /// Why a change was not made.
 struct Refused {
     code: String,
+    number: Option<u32>,
     tracking: String,
     reason: Option<String>,
 }
@@ -83,7 +102,11 @@ impl Record {
     pub(crate) fn begin(request: &HttpRequest, route: &Route, params: &Params) -> Option<Pending> {
         let is_update = request.headers().contains_key(header::IF_MATCH);
         let action = route.audited_action(is_update)?;
-        Some(Record::begin_action(request, action, &params.joined()))
+        let pending = Record::begin_action(request, action, &params.joined());
+        update_record(request, |record| {
+            record.is_operators = route.access == Access::Operator
+        });
+        Some(pending)
     }
 
     /// The same for a request that has no row in the tables of routes.
@@ -96,6 +119,8 @@ impl Record {
             by: None,
             peer: peer(request),
             counts: None,
+            is_operators: false,
+            feed: None,
         };
         request.extensions_mut().insert(record);
         Pending(request.clone())
@@ -103,12 +128,12 @@ impl Record {
 
     /// Notes whose credential was accepted: a policy's, or that of the device in the path.
     pub(crate) fn set_caller(request: &HttpRequest, principal: Option<&Principal>, device: &str) {
-        update_record(request, |record| {
-            record.by = Some(match principal {
-                Some(principal) => format!("policy {}", principal.policy),
-                None => format!("device {}", shortened(device)),
-            });
-        });
+        let by = match principal {
+            Some(principal) => format!("policy {}", principal.policy),
+            None => format!("device {}", shortened(device)),
+        };
+        update_record(request, |record| record.by = Some(by.clone()));
+        request.extensions_mut().insert(Accepted(by));
     }
 
     /// Notes the hub that is changed.
@@ -137,7 +162,23 @@ impl Record {
 
     /// Takes the record out of the request, for a task that outlives the handler and writes the line itself.
     pub(crate) fn take(request: &HttpRequest) -> Option<Record> {
-        request.extensions_mut().remove()
+        let mut record: Record = request.extensions_mut().remove()?;
+        record.feed = record.feed(request);
+        Some(record)
+    }
+
+    /// None for a stranger's request that names no hub.
+    fn feed(&self, request: &HttpRequest) -> Option<Feed> {
+        let shared = request.app_data::<web::Data<Shared>>()?;
+        let node = &shared.state.edge;
+        let selected = request.extensions().get::<Edge>().cloned();
+        let hub = selected.or_else(|| node.named(self.hub.as_deref()?).ok());
+        let of_cluster = hub.is_none();
+        (!of_cluster || self.is_operators || self.by.is_some()).then(|| Feed {
+            monitor: shared.monitor.clone(),
+            edge: hub.unwrap_or_else(|| node.clone()),
+            of_cluster,
+        })
     }
 
     /// The line for a change that goes on after its answer has begun. `broken`: why it did not come to its end.
@@ -158,7 +199,10 @@ impl Record {
         }
     }
 
-    fn write(&self, result: &str, refused: Option<&Refused>, reason: Option<&str>) {
+    fn write(&self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
+        let reason = refused
+            .and_then(|refused| refused.reason.as_deref())
+            .or(reason);
         let name = Some(self.name.as_str()).filter(|name| !name.is_empty());
         tracing::info!(
             target: "audit",
@@ -172,10 +216,27 @@ impl Record {
             failed = self.counts.map(|counts| counts.failed),
             code = refused.map(|refused| refused.code.as_str()),
             tracking = refused.map(|refused| refused.tracking.as_str()),
-            reason = refused.and_then(|refused| refused.reason.as_deref()).or(reason),
+            reason,
             "{}",
             self.action
         );
+        let Some(feed) = &self.feed else {
+            return;
+        };
+        let change = Change {
+            action: self.action,
+            name: self.name.clone(),
+            details: self.details.clone(),
+            result,
+            by: self.by.clone(),
+            peer: self.peer.clone(),
+            counts: self.counts.map(|counts| (counts.succeeded, counts.failed)),
+            code: refused.and_then(|refused| refused.number),
+            tracking_id: refused.map(|refused| refused.tracking.clone()),
+            reason: reason.map(str::to_owned),
+            of_cluster: feed.of_cluster,
+        };
+        feed.monitor.record_change(&feed.edge, change);
     }
 }
 
@@ -216,6 +277,7 @@ impl Refused {
         match answer {
             Err(error) => Some(Refused {
                 code: error.code().name.to_owned(),
+                number: Some(error.code().number),
                 tracking: error.tracking().id(),
                 reason: Some(error.to_string()),
             }),
@@ -224,8 +286,11 @@ impl Refused {
                     let value = response.headers().get(name)?;
                     Some(value.to_str().ok()?.to_owned())
                 };
+                let code = header(ERROR_CODE_HEADER)?;
+                let known = ErrorCode::ALL.iter().find(|known| known.name() == code);
                 Some(Refused {
-                    code: header(ERROR_CODE_HEADER)?,
+                    number: known.map(|known| known.number()),
+                    code,
                     tracking: header(REQUEST_ID_HEADER)?,
                     reason: None,
                 })

@@ -10,6 +10,7 @@ use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::{Credential, Edge, Principal, Refusal};
 use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, PartitionId, Permissions};
+use roost_monitor::Monitor;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
@@ -123,6 +124,10 @@ impl Call {
 
     pub(crate) fn state(&self) -> &HttpState {
         &self.shared.state
+    }
+
+    pub(crate) fn monitor(&self) -> &Monitor {
+        &self.shared.monitor
     }
 
     pub(crate) fn edge(&self) -> &Edge {

@@ -8,6 +8,7 @@ use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 use crate::audit::{self, Record};
 use crate::call::Call;
 use crate::error::ApiError;
+use crate::feed::Running;
 use crate::observe::RouteLabel;
 use crate::params::Params;
 use crate::query::Query;
@@ -27,8 +28,12 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Ans
         audit::check_room().map_err(|error| in_form_of(route, error))?;
     }
     let change = Record::begin(&request, route, &found.params);
+    let running = Running::begin(&request, &found);
     let answer = serve(request, payload, found).await;
     let answer = answer.map_err(|error| in_form_of(route, error));
+    if let Some(running) = running {
+        running.answered(&answer);
+    }
     if let Some(change) = change {
         change.answered(&answer);
     }
@@ -62,6 +67,9 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
     if !has_own_token {
         principal = guard(&request, &found, &edge).await?;
         Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
+    }
+    if let Some(class) = found.route.class() {
+        edge.throttle(class)?;
     }
     let query = query(&request, found.route)?;
     let handler = found.route.handler;

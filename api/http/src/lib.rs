@@ -22,6 +22,7 @@ mod dispatch;
 mod dto;
 mod error;
 mod export;
+mod feed;
 mod files;
 mod group;
 mod headers;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use roost_actors::client::HubClient;
 use roost_edge::Edge;
+use roost_monitor::Monitor;
 use tokio_util::sync::CancellationToken;
 
 use crate::body::BodyLimits;
@@ -35,6 +36,7 @@ impl fmt::Debug for HttpState {
 pub(crate) struct Shared {
     pub(crate) state: HttpState,
     pub(crate) body: BodyLimits,
+    pub(crate) monitor: Monitor,
     /// Fires when the server is to stop: long polls answer, and streams end.
     pub(crate) shutdown: CancellationToken,
 }
@@ -48,6 +50,7 @@ impl Shared {
         Shared {
             state,
             body,
+            monitor: Monitor::default(),
             shutdown,
         }
     }

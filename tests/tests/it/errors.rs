@@ -79,6 +79,11 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::ConfigurationNotFound | ErrorCode::ConfigurationAlreadyExists => {
             Told("it/jobs/refused.rs")
         }
+        ErrorCode::CustomAllocationFailed
+        | ErrorCode::CustomAllocationIotHubNotSpecified
+        | ErrorCode::CustomAllocationUnauthorizedAccess => Told("it/provisioning/allocation.rs"),
+        ErrorCode::EnrollmentNotFound => Told("it/provisioning/service.rs"),
+        ErrorCode::GenericNotFound => Told("it/http/refused.rs"),
         ErrorCode::GenericConflict => Told("it/hubs/commands.rs"),
         ErrorCode::DeviceAlreadyExists => Told("it/http/refused.rs"),
         ErrorCode::LinkCreationConflict => Told("it/errors/links.rs"),

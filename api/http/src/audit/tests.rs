@@ -26,6 +26,7 @@ fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_th
                     "/files/{path}",
                     "/configurations/{id}",
                     "/applyConfigurationContent",
+                    "/messages/retained",
                 ];
                 ends.iter().any(|end| route.template.ends_with(end))
                     || route.template.contains("/streams/")

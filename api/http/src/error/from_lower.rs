@@ -24,14 +24,15 @@ impl From<HubError> for ApiError {
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let code = Code::from(refusal.code());
+        let wait = refusal.retry_after().unwrap_or_default();
         let text = match code.status() {
             StatusCode::UNAUTHORIZED if !refusal.is_misdirected() => {
                 "the credentials were not accepted"
             }
             status if status.is_server_error() => "the hub could not complete the request",
-            _ => return ApiError::new(code, refusal.to_string()),
+            _ => return ApiError::new(code, refusal.to_string()).retry_after(wait),
         };
-        ApiError::new(code, text).because(refusal)
+        ApiError::new(code, text).because(refusal).retry_after(wait)
     }
 }
 

@@ -60,6 +60,7 @@ pub(super) fn fill(template: &str, device: &str) -> String {
         "{id}" => device,
         "{mid}" => "module",
         "{p}" => "0",
+        "{scope}" => "0ne00000000",
         "{lock}" => "00000000-0000-0000-0000-000000000001",
         parameter if parameter.starts_with('{') => "-",
         literal => literal,

@@ -151,6 +151,52 @@ DELETE /admin/certificates/{name}                                      O
 POST   /admin/certificates/{name}/verification-code                    O
 POST   /admin/certificates/{name}/verify                               O
 PUT    /admin/certificates/{name}/crl                                  O
+GET    /admin/cluster/healing                                          O
+PUT    /admin/cluster/healing                                          O
+POST   /devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope e
+POST   /devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf     e
+GET    /devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope   e
+GET    /devices/{id}/modules/$edgeHub/deviceAndModuleInDeviceScope     e
+POST   /devices/{id}/modules/$edgeHub/getModulesOnTargetDevice         e
+POST   /devices/{id}/modules/$edgeHub/getModuleOnBehalfOf              e
+PUT    /devices/{id}/modules/$edgeHub/putModuleOnBehalfOf              e
+POST   /devices/{id}/modules/$edgeHub/deleteModuleOnBehalfOf           e
+GET    /admin/profiles                                                 O R W
+GET    /admin/profiles/{name}                                          O R W
+PUT    /admin/profiles/{name}                                          O
+DELETE /admin/profiles/{name}                                          O
+GET    /devices/{id}/mqtt                                              O R W
+PUT    /devices/{id}/mqtt                                              O W
+GET    /messages/retained                                              O S
+DELETE /messages/retained                                              O S
+POST   /enrollments/query                                              O R W
+POST   /enrollments                                                    O W
+GET    /enrollments/{id}                                               O R W
+PUT    /enrollments/{id}                                               O W
+DELETE /enrollments/{id}                                               O W
+POST   /enrollments/{id}/attestationmechanism                          O W
+POST   /enrollmentGroups/query                                         O R W
+POST   /enrollmentGroups                                               O W
+GET    /enrollmentGroups/{id}                                          O R W
+PUT    /enrollmentGroups/{id}                                          O W
+DELETE /enrollmentGroups/{id}                                          O W
+POST   /enrollmentGroups/{id}/attestationmechanism                     O W
+GET    /registrations/{id}                                             O R W
+DELETE /registrations/{id}                                             O W
+POST   /registrations/{id}/query                                       O R W
+GET    /admin/provisioning                                             O R W
+PATCH  /admin/provisioning                                             O
+PUT    /admin/provisioning/links/{name}                                O
+DELETE /admin/provisioning/links/{name}                                O
+GET    /admin/provisioning/registrations                               O R W
+PUT    /{scope}/registrations/{id}/register
+GET    /{scope}/registrations/{id}/operations/{operation}
+POST   /{scope}/registrations/{id}
+GET    /digitaltwins/{id}                                              O S
+PATCH  /digitaltwins/{id}                                              O S
+POST   /digitaltwins/{id}/commands/{command}                           O S
+POST   /digitaltwins/{id}/components/{component}/commands/{command}    O S
+POST   /devices/{id}/applyConfigurationContent                         O S
 GET    /$iothub/websocket                                              *
 GET    /$servicebus/websocket                                          *
 GET    /bridges/{hub}/{node}/{stream}/{side}                           *

@@ -1,0 +1,67 @@
+//! Hands back ends' requests to the feed of operations. Audited ones reach it through their audit record.
+
+use std::time::Instant;
+
+use actix_web::{HttpMessage, HttpRequest};
+use roost_edge::Edge;
+use roost_monitor::Request;
+
+use crate::audit::Accepted;
+use crate::headers::peer;
+use crate::respond::Answer;
+use crate::router::Match;
+
+/// A request that is being served.
+pub(crate) struct Running {
+    request: HttpRequest,
+    method: &'static str,
+    template: &'static str,
+    device: Option<String>,
+    module: Option<String>,
+    started: Instant,
+}
+
+impl Running {
+    /// None for an audited route, and for a device's.
+    pub(crate) fn begin(request: &HttpRequest, found: &Match) -> Option<Running> {
+        let route = found.route;
+        let parameter = |name| Some(found.params.get(name).to_owned()).filter(|id| !id.is_empty());
+        let is_recorded = !route.access.is_for_devices() && route.audited_action(false).is_none();
+        is_recorded.then(|| Running {
+            request: request.clone(),
+            method: route.method.as_str(),
+            template: route.template,
+            device: parameter("id"),
+            module: parameter("mid"),
+            started: Instant::now(),
+        })
+    }
+
+    /// Records it, if its hub is known.
+    pub(crate) fn answered(self, answer: &Answer) {
+        let peer = peer(&self.request);
+        let extensions = self.request.extensions();
+        let Some(edge) = extensions.get::<Edge>() else {
+            return;
+        };
+        let error = answer.as_ref().err();
+        let status = match answer {
+            Ok(response) => response.status(),
+            Err(error) => error.code().status(),
+        };
+        let request = Request {
+            method: self.method,
+            template: self.template,
+            device: self.device.as_deref(),
+            module: self.module.as_deref(),
+            status: status.as_u16(),
+            code: error.map(|error| error.code().number),
+            tracking_id: error.map(|error| error.tracking().id()),
+            reason: error.map(ToString::to_string),
+            by: extensions.get::<Accepted>().map(|by| by.0.clone()),
+            peer,
+            duration: self.started.elapsed(),
+        };
+        roost_monitor::record_request(edge, request);
+    }
+}
