@@ -56,6 +56,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("POST", "/jobs/v2/{id}/pause"),
     ("POST", "/jobs/v2/{id}/resume"),
     ("GET", "/configurations"),
+    ("GET", "/configurations/{id}"),
     ("GET", "/admin/routing"),
     ("GET", "/admin/routing/health"),
     ("GET", "/admin/routing/endpoints/{name}/deadLetters"),
