@@ -1,0 +1,184 @@
+//! Sends this node's feed of operations to an OpenTelemetry collector, as OTLP/HTTP with JSON.
+//!
+//! The feed in the node's memory is the only queue: while the collector is away the position stays, and what the feed
+//! drops meanwhile is counted as lost. Each node sends its own records, of all hubs.
+//!
+//! Source: OpenTelemetry Protocol Specification, "OTLP/HTTP".
+
+mod config;
+mod logs;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use reqwest::Client;
+use reqwest::header::HeaderMap;
+use roost_actors::sink::Verdict;
+use roost_edge::Edge;
+use roost_model::UnitId;
+use roost_model::feed::{FeedPosition, Operation, Severity};
+use roost_model::routing::{Endpoint, Failure, FailureKind};
+use roost_monitor::count_exported;
+use tokio_util::sync::CancellationToken;
+use url::Url;
+
+use crate::config::RoutingConfig;
+use crate::dial::Dialer;
+use crate::http;
+use crate::tls::Tls;
+pub use config::{InvalidOtlpConfig, OtlpConfig};
+
+/// The pause between two rounds over the hubs.
+const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest pause after failures.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// Pages of one hub in one round, so that a busy hub does not hold up the others.
+const MAX_PAGES: usize = 20;
+
+/// The exporter of one node.
+#[derive(Debug)]
+pub struct OtlpExporter {
+    url: Url,
+    headers: HeaderMap,
+    tls: Tls,
+    level: Severity,
+    /// How far each hub's feed has been sent.
+    positions: BTreeMap<UnitId, FeedPosition>,
+    /// Why the last request failed; a change is logged.
+    problem: Option<String>,
+}
+
+impl OtlpExporter {
+    /// None if the configuration names no collector.
+    ///
+    /// # Errors
+    /// The endpoint or a header is invalid, or the CA's file is unusable.
+    pub fn new(config: &OtlpConfig) -> Result<Option<Self>, InvalidOtlpConfig> {
+        let Some(url) = config.url()? else {
+            return Ok(None);
+        };
+        let trust = Endpoint {
+            ca_certificate: config.read_ca()?,
+            ..Endpoint::default()
+        };
+        let tls = Tls::parse(&trust)
+            .map_err(|_| InvalidOtlpConfig::new("ca", "must be a file of certificates in PEM"))?;
+        Ok(Some(OtlpExporter {
+            url,
+            headers: config.header_map()?,
+            tls,
+            level: config.level.into(),
+            positions: BTreeMap::new(),
+            problem: None,
+        }))
+    }
+
+    /// Sends until `shutdown`, and then once more what is left.
+    pub async fn run(mut self, edge: Edge, shutdown: CancellationToken) {
+        let dialer = Dialer::new(&RoutingConfig::default(), None).await;
+        let client = match http::client(&self.url, &self.tls, &dialer) {
+            Ok(client) => client,
+            Err(failure) => {
+                return tracing::error!(reason = failure.reason, "the feed is not exported");
+            }
+        };
+        let mut pause = EXPORT_INTERVAL;
+        while !shutdown.is_cancelled() {
+            shutdown
+                .run_until_cancelled(tokio::time::sleep(pause))
+                .await;
+            pause = match self.export_all(&client, &edge).await {
+                Ok(()) => EXPORT_INTERVAL,
+                Err(failure) => failure
+                    .retry_after
+                    .unwrap_or(pause * 2)
+                    .clamp(EXPORT_INTERVAL, MAX_BACKOFF),
+            };
+        }
+    }
+
+    async fn export_all(&mut self, client: &Client, edge: &Edge) -> Result<(), Failure> {
+        let hubs = edge.all_hubs();
+        self.positions
+            .retain(|id, _| hubs.iter().any(|hub| hub.unit().id() == *id));
+        for hub in &hubs {
+            self.export(client, hub).await?;
+        }
+        Ok(())
+    }
+
+    async fn export(&mut self, client: &Client, hub: &Edge) -> Result<(), Failure> {
+        let (id, node) = (hub.unit().id(), hub.unit().cluster().me());
+        for _ in 0..MAX_PAGES {
+            let position = self.positions.get(&id).copied().unwrap_or_default();
+            let Ok(mut page) = hub.client().read_feed(node, position, Duration::ZERO).await else {
+                break;
+            };
+            if page.operations.is_empty() {
+                break;
+            }
+            page.operations
+                .retain(|operation| operation.level >= self.level);
+            if !page.operations.is_empty() {
+                self.send(client, hub, &page.operations).await?;
+            }
+            count_exported(0, page.missed);
+            self.positions.insert(id, page.next);
+        }
+        Ok(())
+    }
+
+    /// Errors: the request is to be sent again.
+    async fn send(
+        &mut self,
+        client: &Client,
+        hub: &Edge,
+        operations: &[Operation],
+    ) -> Result<(), Failure> {
+        let body = logs::request(hub.hub_label(), hub.unit().cluster().me(), operations);
+        let request = client
+            .post(self.url.clone())
+            .headers(self.headers.clone())
+            .json(&body);
+        let count = operations.len() as u64;
+        let reason = match http::post(request, |status| status.is_success(), hub.now()).await {
+            Verdict::Accepted => {
+                if self.problem.take().is_some() {
+                    tracing::info!("the OpenTelemetry collector takes the feed again");
+                }
+                count_exported(count, 0);
+                return Ok(());
+            }
+            Verdict::Failed(failure)
+                if !matches!(
+                    failure.kind,
+                    FailureKind::Unauthorized | FailureKind::NotFound
+                ) =>
+            {
+                self.warn(
+                    &failure.reason,
+                    "the OpenTelemetry collector does not take the feed, trying again",
+                );
+                return Err(failure);
+            }
+            Verdict::Failed(Failure { reason, .. })
+            | Verdict::Refused(reason)
+            | Verdict::Unfit(reason) => reason,
+            Verdict::Unsent => String::new(),
+        };
+        // The protocol forbids sending a refused request again.
+        self.warn(
+            &reason,
+            "the OpenTelemetry collector refuses the feed, its records are dropped",
+        );
+        count_exported(0, count);
+        Ok(())
+    }
+
+    fn warn(&mut self, reason: &str, message: &str) {
+        if self.problem.as_deref() != Some(reason) {
+            tracing::warn!(reason, "{message}");
+            self.problem = Some(reason.to_owned());
+        }
+    }
+}
