@@ -106,6 +106,7 @@ fn node_report(context: &Context) -> NodeReport {
         settings.is_some_and(|settings| settings.consumer_group(group).is_some())
     };
     NodeReport {
+        throttles: context.throttle_report(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         sessions: context.sessions.len() as u64,
         sync_micros: roost_engine::recent_sync_micros(),

@@ -21,6 +21,8 @@ pub struct NodeReport {
     pub replicas: Vec<ReplicaReport>,
     /// The readers of the event stream that it serves, and the last one of each group that has left.
     pub readers: Vec<ReaderPosition>,
+    /// Each rate limit of the hub: its setting, its value, whether it is enforced, and the demand of the last second here.
+    pub throttles: Vec<(String, u64, bool, u64)>,
 }
 
 /// One replica's view of its partition.

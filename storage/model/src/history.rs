@@ -1,8 +1,6 @@
 //! The last connections of a device or module.
 
 use bincode::{Decode, Encode};
-use serde::{Serialize, Serializer};
-use serde_json::{Value, json};
 
 use crate::event::{AuthKind, AuthMethod};
 use crate::grant::Grant;
@@ -97,27 +95,5 @@ impl ConnectionEnd {
             Self::Detached(reason) => reason.name(),
             Self::Replaced(..) => "replaced",
         }
-    }
-}
-
-impl Serialize for Connection {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (kind, name) = self.credential.describe();
-        let replaced_by = match &self.end {
-            Some((_, ConnectionEnd::Replaced(peer, node))) => json!({"peer": peer, "node": node.0}),
-            _ => Value::Null,
-        };
-        json!({
-            "from": self.from.to_iso(),
-            "to": self.end.as_ref().map(|(at, _)| at.to_iso()),
-            "node": self.node.0,
-            "peer": self.peer,
-            "protocol": protocol_name(self.protocol),
-            "credential": {"type": kind, "name": name},
-            "clientId": self.client.as_ref().map(ModuleId::as_str),
-            "reason": self.end.as_ref().map(|(_, end)| end.name()),
-            "replacedBy": replaced_by,
-        })
-        .serialize(serializer)
     }
 }

@@ -56,6 +56,11 @@ impl Bucket {
         self.asked = self.asked.saturating_add(count);
     }
 
+    /// The operations that were asked for in the last second.
+    pub(super) fn demand(&self) -> u64 {
+        self.rounds.iter().copied().map(u64::from).sum()
+    }
+
     /// Takes tokens if there is one; a batch may leave a debt.
     pub(super) fn take(&mut self, count: u32, now: Instant) -> bool {
         self.refill(now);
@@ -86,7 +91,7 @@ impl Bucket {
         self.rounds.rotate_left(1);
         self.rounds[ROUNDS - 1] = std::mem::take(&mut self.asked);
         let whole = self.limit.value as f64;
-        let asked: f64 = self.rounds.iter().copied().map(f64::from).sum();
+        let asked = self.demand() as f64;
         let own = if has_waiters {
             asked.max(whole + 1.0)
         } else {

@@ -127,6 +127,22 @@ impl Context {
         }
     }
 
+    /// The setting of each rate limit, its value, whether it is enforced, and the demand of the last second.
+    pub(crate) fn throttle_report(&self) -> Vec<(String, u64, bool, u64)> {
+        let state = self.throttle.state.lock();
+        let buckets = OperationClass::ALL.into_iter().zip(&state.buckets);
+        let limits = buckets.filter_map(|(class, bucket)| {
+            let (bucket, setting) = (bucket.as_ref()?, class.setting().to_owned());
+            Some((
+                setting,
+                bucket.limit.value,
+                bucket.limit.is_enforced,
+                bucket.demand(),
+            ))
+        });
+        limits.collect()
+    }
+
     fn publish_bucket(&self, class: OperationClass, bucket: Option<&Bucket>, demand: u32) {
         let labels = [
             ("hub", self.hub.label()),
