@@ -6,7 +6,7 @@ use roost_model::nearest::{Reach, nearest};
 use crate::error::ApiError;
 
 /// The decoded query of a request. Names are compared without regard to case, as the service does;
-/// a plus sign stays a plus sign, because time zones need it.
+/// a plus sign stays a plus sign, because time zones need it, except in `text`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Query(Vec<(String, String)>);
 
@@ -17,7 +17,12 @@ impl Query {
             .filter(|pair| !pair.is_empty())
             .map(|pair| {
                 let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-                Ok((decode(name)?, decode(value)?))
+                let value = match name.eq_ignore_ascii_case("text") {
+                    // Free text, which forms and most libraries write with a plus sign for a space.
+                    true => decode(&value.replace('+', " "))?,
+                    false => decode(value)?,
+                };
+                Ok((decode(name)?, value))
             })
             .collect::<Result<_, _>>()
             .map(Query)
@@ -36,6 +41,15 @@ impl Query {
                 "query parameter {name} is given twice"
             ))),
         }
+    }
+
+    /// The values of a parameter that may be repeated.
+    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        let given = self
+            .0
+            .iter()
+            .filter(move |(given, _)| given.eq_ignore_ascii_case(name));
+        given.map(|(_, value)| value.as_str())
     }
 
     /// Refuses parameters other than `known` and `api-version`, whose value is never looked at.

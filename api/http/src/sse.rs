@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use actix_web::web::Bytes;
 use futures::{Stream, stream};
-use roost_actors::client::{EventPage, HubClient, HubError, ReadFrom};
+use roost_actors::client::{EventPage, HubClient, HubError, ReadFrom, ReaderProgress};
 use roost_model::PartitionId;
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +34,8 @@ pub(crate) struct EventSource {
     max: usize,
     shutdown: CancellationToken,
     state: State,
+    /// For its consumer group's lag.
+    progress: ReaderProgress,
     _open: metrics::Open,
 }
 
@@ -48,6 +50,7 @@ impl EventSource {
     pub(crate) fn new(
         hub: HubClient,
         caller: Caller,
+        group: &str,
         partition: PartitionId,
         from: ReadFrom,
         max: usize,
@@ -55,6 +58,7 @@ impl EventSource {
     ) -> Self {
         let state = State::Starting;
         EventSource {
+            progress: hub.track_reader(group, partition, from),
             hub,
             caller,
             partition,
@@ -110,6 +114,7 @@ impl EventSource {
 
     async fn page(&mut self, page: EventPage) -> String {
         self.from = ReadFrom::Sequence(page.next);
+        self.progress.advance(page.next);
         if page.events.is_empty() {
             return comment("keep-alive");
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  a request ─► Change ─┬─► this node's feed in memory ─► OpenTelemetry
-//!                       └─► if a policy or the cluster key made it: queue ─► batch ─► audit log
+//!                       └─► if a policy made it: queue ─► batch ─► audit log
 //! ```
 //!
 //! Requests that were refused, and those of devices, stay in memory: they cannot fill a disk.
@@ -31,7 +31,7 @@ pub struct Change {
     pub details: Option<String>,
     /// `done`, `done in part`, `refused`, `broken off` or `unknown`.
     pub result: &'static str,
-    /// `policy NAME`, `device ID` or `cluster key`; none if no credential was accepted.
+    /// `policy NAME` or `device ID`; none if no credential was accepted.
     pub by: Option<String>,
     pub peer: String,
     /// The parts that succeeded and those that failed.
@@ -154,7 +154,9 @@ impl Change {
         match self.action.split(' ').next_back() {
             Some("module") => (parts.next(), parts.next()),
             Some("device") => (parts.next(), None),
-            _ if self.action == "request device stream" => (parts.next(), None),
+            _ if ["request device stream", "set modules"].contains(&self.action) => {
+                (parts.next(), None)
+            }
             _ => (None, None),
         }
     }
@@ -183,7 +185,7 @@ mod tests {
     fn only_what_an_operator_may_have_changed_is_durable_and_the_rest_stays_visible() {
         for (by, result, is_durable) in [
             (Some("policy iothubowner"), "done", true),
-            (Some("cluster key"), "unknown", true),
+            (Some("policy clusteroperator"), "unknown", true),
             (Some("policy service"), "refused", false),
             (Some("device gateway"), "done", false),
             (None, "refused", false),

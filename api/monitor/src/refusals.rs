@@ -93,6 +93,12 @@ fn refusal(operation: Operation) -> Option<(Timestamp, u32, Option<String>)> {
         operation.category,
         Category::Connections | Category::DeviceTelemetry
     );
+    // A limit that only counts refuses nothing.
+    let is_served = operation
+        .properties
+        .get("mode")
+        .is_some_and(|mode| mode == "count");
+    let is_of_device = is_of_device && !is_served;
     let code = operation
         .code
         .filter(|_| is_of_device && operation.level == Severity::Error)?;

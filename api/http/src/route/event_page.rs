@@ -88,6 +88,7 @@ async fn stream(call: &Call, partition: PartitionId, reading: &Reading) -> Answe
     let events = sse::EventSource::new(
         call.hub().clone(),
         call.caller(),
+        &reading.group,
         partition,
         from,
         reading.max,

@@ -1,5 +1,33 @@
-//! The routes of monitoring: the feed of operations, the audit log and connection history.
+//! The routes of monitoring: the feed of operations, the merged event stream, consumer lag and the overview.
+
+mod feed;
+mod lag;
+mod merged;
+mod overview;
+mod parameters;
+mod telemetry;
+
+use roost_monitor::MonitorError;
 
 use super::row::routes;
+use crate::error::{ApiError, Code};
 
-routes! {}
+routes! {
+    GET "/admin/events"           RegistryRead   => feed::get
+        ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"] {own},
+    GET "/admin/overview"         RegistryRead   => overview::get {own},
+    GET "/messages/events/merged" ServiceConnect => telemetry::get
+        ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"] {own},
+    GET "/messages/events/lag"    ServiceConnect => lag::get ["consumerGroup"] {own},
+}
+
+impl From<MonitorError> for ApiError {
+    fn from(error: MonitorError) -> Self {
+        let code = Code::from(error.code());
+        if code.status().is_server_error() {
+            ApiError::new(code, "the hub could not complete the request, try again").because(error)
+        } else {
+            ApiError::new(code, error.to_string())
+        }
+    }
+}

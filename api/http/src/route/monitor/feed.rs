@@ -1,0 +1,85 @@
+//! `/admin/events`: the feed of operations.
+
+use std::time::Duration;
+
+use roost_admin::monitor::{Operation, OperationPage, StreamPosition};
+use roost_model::Permissions;
+use roost_model::feed::{Category, Severity};
+use roost_monitor::{Batch, FeedFilter, FeedReader};
+
+use super::merged::{self, Records};
+use super::parameters::{Parameters, named};
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::Answer;
+
+const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severity::Error];
+
+/// Reads the feed of operations of all nodes: connections, refusals, requests and operators' changes. Roost's own.
+///
+/// RegistryRead shows the categories `Connections`, `DeviceTelemetry` and `DeviceIdentityOperations`. `Routes`,
+/// `Provisioning` and `Administrative` require all rights, the others ServiceConnect as well.
+///
+/// A request with `Accept: text/event-stream` gets server-sent events instead of a page. The id of each is a cursor,
+/// and an event named `position` follows each batch.
+#[utoipa::path(get, path = "/admin/events", tag = "registry", operation_id = "readFeed",
+    params(
+        ("device" = Option<Vec<String>>, Query, description = "Only this device and its modules; may be repeated"),
+        ("category" = Option<Vec<String>>, Query, description = "Only this category; may be repeated"),
+        ("level" = Option<String>, Query, description = "The lowest level: `Information`, `Warning` or `Error`"),
+        ("text" = Option<String>, Query, description = "Only records with a field that contains this, in any case"),
+        ("from" = Option<String>, Query,
+            description = "Where to begin: `latest` (the default), `earliest`, or after a time in ISO 8601"),
+        ("last" = Option<u64>, Query, minimum = 1, maximum = 1000,
+            description = "Begin with so many of the newest records that match"),
+        ("cursor" = Option<String>, Query, description = "Go on from an earlier page or event, at any node"),
+        ("rate" = Option<u64>, Query, minimum = 1, maximum = 10000,
+            description = "At most so many records a second, the newest; the others are counted in `skipped`"),
+        ("max" = Option<u64>, Query, minimum = 1, maximum = 1000,
+            description = "At most so many records in a page; `last` or 100 by default"),
+        ("wait" = Option<u64>, Query, maximum = 60,
+            description = "Seconds that a page waits for a record when there is none; 0 by default"),
+        ("Last-Event-ID" = Option<String>, Header, description = "A cursor that wins over the query's")),
+    responses(
+        (status = 200, content((OperationPage = "application/json"), (Operation = "text/event-stream"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 429, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let parameters = Parameters::of(&call)?;
+    let category = |given| named("category", given, &Category::ALL, |one| format!("{one:?}"));
+    let level = |given| named("level", given, &LEVELS, |one| format!("{one:?}"));
+    let filter = FeedFilter {
+        devices: parameters.devices.clone(),
+        categories: call
+            .query
+            .all("category")
+            .map(category)
+            .collect::<Result<_, _>>()?,
+        level: call.query.get("level")?.map(level).transpose()?,
+        text: parameters.text.clone(),
+    };
+    let principal = call.principal.as_ref();
+    let permissions = principal.map_or(Permissions::REGISTRY_READ, |one| one.permissions);
+    let opening = call.monitor().feed(
+        call.edge(),
+        permissions,
+        filter,
+        &parameters.start,
+        parameters.rate,
+    );
+    let reader = Box::pin(opening).await?;
+    Box::pin(merged::answer(&call, reader, &parameters)).await
+}
+
+impl Records for FeedReader {
+    const FIELD: &'static str = "operations";
+
+    fn position(&mut self) -> StreamPosition {
+        FeedReader::position(self)
+    }
+
+    async fn read(&mut self, max: usize, wait: Duration) -> Result<Batch<String>, ApiError> {
+        let batch = self.next(max, wait).await;
+        batch.try_map(|operation| serde_json::to_string(&operation).map_err(ApiError::internal))
+    }
+}

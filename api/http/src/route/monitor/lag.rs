@@ -1,0 +1,26 @@
+//! `/messages/events/lag`: how far the consumer groups are behind.
+
+use roost_admin::monitor::ConsumerLag;
+
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::group;
+use crate::respond::{self, Answer};
+
+/// Shows each consumer group's unread events, and the age of the oldest, for each partition. Roost's own.
+#[utoipa::path(get, path = "/messages/events/lag", tag = "events", operation_id = "getConsumerLag",
+    params(("consumerGroup" = Option<String>, Query, description = "Only this group")),
+    responses(
+        (status = 200, body = ConsumerLag), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let name = call.query.get("consumerGroup")?;
+    let name = name
+        .map(|name| group::existing(call.hub(), name))
+        .transpose()?;
+    let mut lag: ConsumerLag = Box::pin(call.monitor().lag(call.edge())).await;
+    if let Some(name) = name {
+        lag.consumer_groups.retain(|group| group.name == name);
+    }
+    respond::document(&lag)
+}

@@ -1,0 +1,111 @@
+//! `/messages/events/merged`: the events of all partitions as one stream.
+
+use std::time::Duration;
+
+use roost_actors::client::StoredEvent;
+use roost_admin::monitor::StreamPosition;
+use roost_model::{MessageSource, PartitionId, RecordError};
+use roost_monitor::{Batch, TelemetryFilter, TelemetryReader};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::merged::{self, Records};
+use super::parameters::{Parameters, named};
+use crate::call::Call;
+use crate::dto::{ErrorBody, EventDocument};
+use crate::error::ApiError;
+use crate::respond::Answer;
+
+/// Events of all partitions, the oldest first.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct MergedEventPage {
+    events: Vec<EventDocument>,
+    #[serde(flatten)]
+    position: StreamPosition,
+}
+
+/// Reads the events of all partitions as one stream, filtered at the server. Roost's own.
+///
+/// A request with `Accept: text/event-stream` gets server-sent events instead of a page. The id of each is a cursor,
+/// and an event named `position` follows each batch. Without `rate` no event that is kept is left out or repeated.
+#[utoipa::path(get, path = "/messages/events/merged", tag = "events", operation_id = "readMergedEvents",
+    params(
+        ("device" = Option<Vec<String>>, Query, description = "Only this device and its modules; may be repeated"),
+        ("source" = Option<Vec<String>>, Query,
+            description = "Only this `iothub-message-source`, such as `Telemetry`; may be repeated"),
+        ("partition" = Option<Vec<u16>>, Query, description = "Only this partition; may be repeated"),
+        ("text" = Option<String>, Query,
+            description = "Only events whose body, or an application property as `name=value`, contains this, in \
+                any case"),
+        ("from" = Option<String>, Query,
+            description = "Where to begin: `latest` (the default), `earliest`, or after a time in ISO 8601"),
+        ("last" = Option<u64>, Query, minimum = 1, maximum = 1000,
+            description = "Begin with so many of the newest events that match, among the last 5,000 of each \
+                partition"),
+        ("cursor" = Option<String>, Query, description = "Go on from an earlier page or event, at any node"),
+        ("rate" = Option<u64>, Query, minimum = 1, maximum = 10000,
+            description = "At most so many events a second, the newest; the others are counted in `skipped`"),
+        ("max" = Option<u64>, Query, minimum = 1, maximum = 1000,
+            description = "At most so many events in a page; `last` or 100 by default"),
+        ("wait" = Option<u64>, Query, maximum = 60,
+            description = "Seconds that a page waits for an event when there is none; 0 by default"),
+        ("Last-Event-ID" = Option<String>, Header, description = "A cursor that wins over the query's")),
+    responses(
+        (status = 200, content((MergedEventPage = "application/json"), (EventDocument = "text/event-stream"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let parameters = Parameters::of(&call)?;
+    let source = |given| {
+        named("source", given, MessageSource::ALL, |one| {
+            one.name().to_owned()
+        })
+    };
+    let filter = TelemetryFilter {
+        devices: parameters.devices.clone(),
+        sources: call
+            .query
+            .all("source")
+            .map(source)
+            .collect::<Result<_, _>>()?,
+        partitions: call
+            .query
+            .all("partition")
+            .map(partition)
+            .collect::<Result<_, _>>()?,
+        text: parameters.text.clone(),
+    };
+    let opening = call
+        .monitor()
+        .telemetry(call.edge(), filter, &parameters.start, parameters.rate);
+    let reader = Box::pin(opening).await?;
+    Box::pin(merged::answer(&call, reader, &parameters)).await
+}
+
+fn partition(given: &str) -> Result<PartitionId, ApiError> {
+    let number = given.parse().map(PartitionId);
+    number.map_err(|_| ApiError::invalid("partition must be the number of a partition"))
+}
+
+impl Records for TelemetryReader {
+    const FIELD: &'static str = "events";
+
+    fn position(&mut self) -> StreamPosition {
+        TelemetryReader::position(self)
+    }
+
+    async fn read(&mut self, max: usize, wait: Duration) -> Result<Batch<String>, ApiError> {
+        let batch = self.next(max, wait).await?;
+        batch.try_map(|event| {
+            event
+                .rendered(render)
+                .map(str::to_owned)
+                .map_err(ApiError::internal)
+        })
+    }
+}
+
+fn render(partition: PartitionId, stored: &StoredEvent) -> Result<String, RecordError> {
+    let document = EventDocument::new(partition, stored)?;
+    Ok(serde_json::to_string(&document).unwrap_or_default())
+}
