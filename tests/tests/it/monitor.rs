@@ -1,1 +1,93 @@
-//! The feed of operations, live telemetry and consumer lag.
+//! The feed of operations, connection history, live telemetry, consumer lag and throttling.
+//!
+//! Each story has a hub of its own: other tests' floods would push its records out of a shared feed.
+
+mod collector;
+mod events;
+mod feed;
+mod history;
+mod lag;
+mod telemetry;
+mod throttling;
+
+use reqwest::{Method, Response};
+use roost_chaos::harness::{ServiceClient, until};
+use serde_json::{Value, json};
+
+use crate::fixture::{ACCEPTED, OwnHub, RawMqtt, SOON, TestDevice};
+
+async fn get(client: &ServiceClient, path: &str) -> Value {
+    let answer = client.call(Method::GET, path, None).await;
+    answer.unwrap_or_else(|error| panic!("{path}: {error:#}"))
+}
+
+/// The document at a path, as soon as it meets a condition.
+async fn get_when(client: &ServiceClient, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    let found = until(path, SOON, async || {
+        match client.call(Method::GET, path, None).await {
+            Ok(document) if condition(&document) => Ok(document),
+            Ok(document) => Err(document.to_string()),
+            Err(error) => Err(format!("{error:#}")),
+        }
+    });
+    found.await.unwrap()
+}
+
+/// One field of each object of a list, as text.
+fn column(list: &Value, field: &str) -> Vec<String> {
+    let text = |value: &Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    let objects = list.as_array().unwrap().iter();
+    objects.map(|object| text(&object[field])).collect()
+}
+
+async fn roost(hub: &OwnHub, line: &str) -> String {
+    let arguments: Vec<_> = line.split(' ').collect();
+    hub.operator(1).run(&arguments).await.unwrap()
+}
+
+fn attach(hub: &OwnHub, node: u64, device: &TestDevice) -> RawMqtt {
+    let (connection, code) = hub.connack(node, device);
+    assert_eq!(code, Some(ACCEPTED), "{} at node {node}", device.id);
+    connection
+}
+
+async fn post(client: &ServiceClient, device: &TestDevice, body: &str) -> Response {
+    device
+        .post(client)
+        .body(body.to_owned())
+        .send()
+        .await
+        .unwrap()
+}
+
+async fn send(client: &ServiceClient, device: &TestDevice, body: &str) {
+    assert_eq!(post(client, device, body).await.status(), 204);
+}
+
+/// A client of node 1 with a connection string.
+fn client_with(hub: &OwnHub, connection_string: &str) -> ServiceClient {
+    let ca = std::fs::read_to_string(hub.folder().join("ca.pem")).unwrap();
+    ServiceClient::at((hub.node(1).address, 443).into(), &ca, connection_string).unwrap()
+}
+
+/// The connection string of a new policy.
+async fn policy(hub: &OwnHub, name: &str, rights: &str) -> String {
+    let (path, body) = (format!("/admin/policies/{name}"), json!({"rights": rights}));
+    let policy = hub.call(Method::PUT, &path, Some(&body)).await;
+    let stream = hub.call(Method::GET, "/messages/events", None).await;
+    let (host, key) = (
+        stream["hub"].as_str().unwrap(),
+        policy["primaryKey"].as_str().unwrap(),
+    );
+    format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}")
+}
+
+/// The first connection string in a command's output.
+fn connection_string_in(output: &str) -> &str {
+    let start = output.find("HostName=").unwrap();
+    output[start..].split_whitespace().next().unwrap()
+}

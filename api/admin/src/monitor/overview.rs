@@ -75,7 +75,7 @@ pub struct ReplicaOverview {
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ThrottleOverview {
-    /// For example `telemetry`.
+    /// The name of its setting, such as `telemetry_per_second`.
     pub class: String,
     /// Operations a second, over all nodes.
     pub limit: u64,

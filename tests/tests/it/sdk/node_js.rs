@@ -13,6 +13,18 @@ static MODULES: OnceCell<PathBuf> = OnceCell::const_new();
 /// # Errors
 /// The script failed; the text holds what it said.
 pub(crate) async fn run(script: &str, arguments: &[(&str, &str)]) -> anyhow::Result<()> {
+    run_with(&file().ca, script, arguments).await
+}
+
+/// The same with another cluster's CA.
+///
+/// # Errors
+/// As [`run`].
+pub(crate) async fn run_with(
+    ca: &Path,
+    script: &str,
+    arguments: &[(&str, &str)],
+) -> anyhow::Result<()> {
     let modules = MODULES.get_or_try_init(modules).await?;
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/node");
     let arguments = arguments
@@ -24,9 +36,9 @@ pub(crate) async fn run(script: &str, arguments: &[(&str, &str)]) -> anyhow::Res
         .arg(folder.join(script))
         .args(arguments)
         .arg("--ca")
-        .arg(&file().ca)
+        .arg(ca)
         .env("NODE_PATH", modules)
-        .env("NODE_EXTRA_CA_CERTS", &file().ca)
+        .env("NODE_EXTRA_CA_CERTS", ca)
         .kill_on_drop(true)
         .output()
         .await

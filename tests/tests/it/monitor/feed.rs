@@ -1,0 +1,218 @@
+//! `GET /admin/events` and `roost events`.
+
+use reqwest::Method;
+use roost_chaos::harness::ServiceClient;
+use roost_model::ErrorCode;
+use serde_json::{Value, json};
+
+use super::events::EventStream;
+use super::{attach, client_with, column, connection_string_in, get, get_when, policy, roost};
+use crate::fixture::{NOT_AUTHORIZED, OwnHub};
+
+const CHANGES: &str = "/admin/events?category=Administrative&from=earliest";
+
+/// The records of a page, as soon as there are so many.
+async fn records(client: &ServiceClient, path: &str, count: usize) -> Value {
+    let is_enough = |page: &Value| page["operations"].as_array().unwrap().len() >= count;
+    get_when(client, path, is_enough).await["operations"].take()
+}
+
+async fn refusal(client: &ServiceClient, path: &str) -> (u32, String) {
+    let answer = client.authorized(Method::GET, path).send().await.unwrap();
+    let body: Value = answer.json().await.unwrap();
+    (
+        body["errorCode"].as_u64().unwrap() as u32,
+        body["Message"].to_string(),
+    )
+}
+
+#[tokio::test]
+async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
+    let mut hub = OwnHub::start("monitor-feed", 170, 3, &[]).await;
+    let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
+    let path = "/admin/events?device=lamp&category=Connections&category=C2DTwinOperations";
+    let mut stream = EventStream::open(&hub.owner_at(3), path, None).await;
+
+    println!("a stream at node 3 has what happens at the others");
+    let _others = attach(&hub, 2, &press);
+    let mut wrong = lamp.connect_packet();
+    wrong.password =
+        Some(lamp.password(&press.credential.key, std::time::Duration::from_secs(600)));
+    assert_eq!(hub.connack_to(2, &wrong).1, Some(NOT_AUTHORIZED));
+    let refused = stream.record().await;
+    assert_eq!(
+        (&refused["level"], &refused["code"], &refused["node"]),
+        (&json!("Error"), &json!(401_003), &json!(2))
+    );
+    let overview = get_when(&hub.owner(), "/admin/overview", |now| {
+        now["refusals"] != json!([])
+    })
+    .await;
+    let refusals =
+        json!([{"code": 401_003, "name": "IotHubUnauthorized", "count": 1, "devices": 1}]);
+    assert_eq!(overview["refusals"], refusals);
+    assert_eq!(
+        (&overview["devices"], &overview["connectedDevices"]),
+        (&json!(2), &json!(1))
+    );
+    assert_eq!(column(&overview["nodes"], "connections"), ["0", "1", "0"]);
+
+    println!("it resumes at another node without a gap or a repeat");
+    let last_id = stream.id.clone();
+    drop(stream);
+    get(&hub.owner_at(3), "/twins/lamp").await;
+    let mut stream = EventStream::open(&hub.owner(), path, Some(&last_id)).await;
+    let read = stream.record().await;
+    assert_eq!(
+        (&read["category"], &read["operation"]),
+        (&json!("C2DTwinOperations"), &json!("read"))
+    );
+    assert_eq!(read["properties"]["by"], "policy iothubowner");
+
+    println!("a dead node is named, and read again when it is back");
+    hub.kill(3);
+    while stream.next_named("position").await["unavailable"] != json!(["node 3"]) {}
+    let is_silent = |now: &Value| column(&now["nodes"], "answers") == ["true", "true", "false"];
+    get_when(&hub.owner(), "/admin/overview", is_silent).await;
+    hub.start_again(3);
+    hub.until_ready().await;
+    let _connection = attach(&hub, 3, &lamp);
+    let connected = stream.record().await;
+    assert_eq!(
+        (&connected["operation"], &connected["node"]),
+        (&json!("deviceConnect"), &json!(3))
+    );
+
+    changes_are_durable_and_strangers_are_not(&mut hub).await;
+}
+
+async fn changes_are_durable_and_strangers_are_not(hub: &mut OwnHub) {
+    println!("changes at all nodes at once are each stored once");
+    let creations = (0..30).map(|number| {
+        let owner = hub.owner_at(1 + number % 3);
+        async move {
+            owner
+                .create_device(&format!("sensor-{number}").parse().unwrap())
+                .await
+                .unwrap()
+        }
+    });
+    futures::future::join_all(creations).await;
+    policy(hub, "reader", "RegistryRead").await;
+    let stranger = hub
+        .owner()
+        .request(Method::DELETE, "/admin/policies/reader");
+    assert_eq!(stranger.send().await.unwrap().status(), 401);
+    let before = records(&hub.owner(), CHANGES, 34).await;
+    assert_eq!(
+        column(&before, "level")
+            .iter()
+            .filter(|level| *level == "Error")
+            .count(),
+        1
+    );
+
+    println!("only they outlive a restart");
+    hub.restart().await;
+    let after = records(&hub.owner_at(2), CHANGES, 33).await;
+    let mut expected = vec!["create device"; 32];
+    expected.push("put policy");
+    assert_eq!(column(&after, "operation"), expected);
+    let printed = roost(hub, "events --category administrative --last 1").await;
+    assert_eq!(printed.lines().count(), 1, "{printed}");
+    for expected in [
+        "put policy",
+        "by=policy iothubowner",
+        "name=reader",
+        "result=done",
+    ] {
+        assert!(printed.contains(expected), "{printed}");
+    }
+    let printed = roost(hub, "events --since 1h --device sensor-7 --json").await;
+    assert_eq!(
+        serde_json::from_str::<Value>(&printed).unwrap()["deviceId"],
+        "sensor-7"
+    );
+}
+
+#[tokio::test]
+async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
+    let hub = OwnHub::start("monitor-rights", 173, 1, &[]).await;
+    let _connection = attach(&hub, 1, &hub.device("lamp").await);
+    get(&hub.owner(), "/twins/lamp").await;
+    let all = "/admin/events?from=earliest&device=lamp";
+    let owners = records(&hub.owner(), all, 3).await;
+    assert_eq!(
+        column(&owners, "category"),
+        ["Administrative", "Connections", "C2DTwinOperations"]
+    );
+
+    let reader = client_with(&hub, &policy(&hub, "reader", "RegistryRead").await);
+    assert_eq!(
+        column(&get(&reader, all).await["operations"], "category"),
+        ["Connections"]
+    );
+    assert_eq!(
+        get(&reader, "/admin/overview").await["consumerGroups"],
+        json!([])
+    );
+    let (code, message) = refusal(&reader, "/admin/events?category=TwinQueries").await;
+    assert_eq!(code, ErrorCode::IotHubUnauthorizedAccess.number());
+    assert!(message.contains("ServiceConnect"), "{message}");
+
+    println!("bad input is refused with its cause");
+    for (query, cause) in [
+        ("category=Conections", "Connections, DeviceTelemetry"),
+        ("level=fatal", "Information, Warning, Error"),
+        ("from=yesterday", "ISO 8601"),
+        ("from=earliest&last=3", "must be one of them"),
+        ("cursor=17", "invalid cursor"),
+        ("cursor=0:17", "cursor of the feed"),
+        ("rate=0", "from 1 to 10000"),
+    ] {
+        let (code, message) = refusal(&reader, &format!("/admin/events?{query}")).await;
+        assert!(
+            code == 400_004 && message.contains(cause),
+            "{query}: {message}"
+        );
+    }
+
+    println!("a stream ends with its policy");
+    let mut stream = EventStream::open(&reader, "/admin/events", None).await;
+    let deleted = hub
+        .request(Method::DELETE, "/admin/policies/reader")
+        .header("If-Match", "*");
+    assert!(deleted.send().await.unwrap().status().is_success());
+    assert_eq!(
+        stream.next_named("error").await["errorCode"]
+            .as_u64()
+            .unwrap()
+            / 1000,
+        401
+    );
+
+    println!("two hubs see nothing of each other");
+    let key = roost(&hub, "cluster key").await;
+    let operator = hub
+        .operator(1)
+        .with_connection_string(connection_string_in(&key));
+    let created = operator
+        .run(&["hub", "create", "second.test", "--partitions", "1"])
+        .await
+        .unwrap();
+    let second = client_with(&hub, connection_string_in(&created));
+    second
+        .create_device(&"pump".parse().unwrap())
+        .await
+        .unwrap();
+    records(&second, "/admin/events?from=earliest&device=pump", 1).await;
+    assert_eq!(get(&second, all).await["operations"], json!([]));
+    assert_eq!(get(&second, "/admin/overview").await["connectedDevices"], 0);
+    let first = get(&hub.owner(), "/admin/events?from=earliest")
+        .await
+        .to_string();
+    assert!(
+        !first.contains("pump") && !first.contains("second.test"),
+        "{first}"
+    );
+}

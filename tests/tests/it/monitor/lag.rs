@@ -1,0 +1,110 @@
+//! Consumer lag by route, command and metric.
+
+use reqwest::Method;
+use roost_chaos::harness::until;
+use serde_json::{Value, json};
+
+use super::events::EventStream;
+use super::{get, get_when, roost, send};
+use crate::fixture::{OwnHub, SOON};
+
+/// A group's lag in the first partition in which it has one, as soon as it has this basis and these unread events.
+async fn lag(hub: &OwnHub, group: &str, basis: &str, events: u64) -> Value {
+    let first = |all: &Value| all["consumerGroups"][0]["partitions"][0].clone();
+    let is_there = |all: &Value| first(all)["basis"] == basis && first(all)["events"] == events;
+    let path = format!("/messages/events/lag?consumerGroup={group}");
+    first(&get_when(&hub.owner(), &path, is_there).await)
+}
+
+async fn until_metric(hub: &OwnHub, series: &str, expected: f64) {
+    let found = until(series, SOON, async || match hub.metric(series).await {
+        value if value == expected => Ok(()),
+        value => Err(value),
+    });
+    found.await.unwrap();
+}
+
+#[tokio::test]
+async fn lag_follows_checkpoints_and_live_readers() {
+    let hub = OwnHub::start("monitor-lag", 180, 1, &[]).await;
+    let (owner, lamp) = (hub.owner(), hub.device("lamp").await);
+    for group in ["billing", "live"] {
+        let path = format!("/messages/events/consumerGroups/{group}");
+        hub.call(Method::PUT, &path, Some(&json!({}))).await;
+    }
+    for _ in 0..5 {
+        send(&owner, &lamp, "x").await;
+    }
+    let unknown = json!({"name": "$Default", "events": null, "ageSeconds": null, "partitions": []});
+    assert_eq!(
+        get(&owner, "/messages/events/lag").await["consumerGroups"][0],
+        unknown
+    );
+
+    println!("a checkpoint");
+    let partition = lamp.partition;
+    let checkpoint =
+        format!("/messages/events/consumerGroups/billing/partitions/{partition}/checkpoint");
+    hub.call(
+        Method::PUT,
+        &checkpoint,
+        Some(&json!({"sequenceNumber": 1})),
+    )
+    .await;
+    let series = r#"roost_consumer_lag_events{group="billing"}"#;
+    until_metric(&hub, series, 3.0).await;
+    let behind = lag(&hub, "BILLING", "checkpoint", 3).await;
+    assert_eq!(
+        (&behind["partition"], &behind["nextSequenceNumber"]),
+        (&json!(partition), &json!(2))
+    );
+    assert!(behind["ageSeconds"].as_f64().unwrap() > 0.0, "{behind}");
+    let printed = roost(&hub, "lag").await;
+    let row = printed
+        .lines()
+        .find(|row| row.starts_with("billing"))
+        .unwrap();
+    let row: Vec<_> = row.split_whitespace().collect();
+    assert_eq!((row[1], row[4]), ("3", "checkpoint"), "{printed}");
+    hub.call(
+        Method::PUT,
+        &checkpoint,
+        Some(&json!({"sequenceNumber": 4})),
+    )
+    .await;
+    assert_eq!(
+        lag(&hub, "billing", "checkpoint", 0).await["ageSeconds"],
+        0.0
+    );
+
+    println!("a live reader, and one that has left");
+    let path = format!("/messages/events/partitions/{partition}?consumerGroup=live&from=earliest");
+    let request = hub
+        .request(Method::GET, &path)
+        .header("Accept", "text/event-stream");
+    let reader = request.send().await.unwrap();
+    assert_eq!(lag(&hub, "live", "reader", 0).await["readers"], 1);
+    drop(reader);
+    // The node notices that a reader is gone when it writes to it.
+    let departed = until("the departure", SOON, async || {
+        send(&owner, &lamp, "x").await;
+        let all = get(&owner, "/messages/events/lag?consumerGroup=live").await;
+        let lag = &all["consumerGroups"][0]["partitions"][0];
+        if lag["basis"] == "departed" && lag["events"] != 0 {
+            Ok(())
+        } else {
+            Err(lag.to_string())
+        }
+    });
+    departed.await.unwrap();
+
+    println!("a viewer is no consumer, and a deleted group has no lag");
+    let _viewer = EventStream::open(&owner, "/messages/events/merged", None).await;
+    assert_eq!(
+        get(&owner, "/messages/events/lag").await["consumerGroups"][0],
+        unknown
+    );
+    let deleted = hub.request(Method::DELETE, "/messages/events/consumerGroups/billing");
+    assert!(deleted.send().await.unwrap().status().is_success());
+    until_metric(&hub, series, 0.0).await;
+}

@@ -1,0 +1,216 @@
+//! Rate limits and quotas, as devices, back ends and their SDKs meet them.
+//!
+//! The limits are so low that any machine exceeds them, and only upper bounds of what passes are checked.
+
+use std::time::Instant;
+
+use futures::future::join_all;
+use reqwest::{Method, Response};
+use roost_chaos::harness::{ServiceClient, until};
+use serde_json::Value;
+
+use super::{
+    attach, client_with, column, connection_string_in, get, get_when, policy, post, roost, send,
+};
+use crate::fixture::{OwnHub, SOON, TestDevice};
+use crate::sdk::{node_js, python};
+
+/// CONNACK 3 (MQTT 3.1.1, 3.2.2.3), after which SDKs try again.
+const UNAVAILABLE: u8 = 3;
+
+/// Posts ten messages at a time until one is refused, and returns that answer's code.
+async fn flood(client: &ServiceClient, device: &TestDevice) -> u64 {
+    let refused = until("a refusal", SOON, async || {
+        let answers = join_all((0..10).map(|_| post(client, device, "x"))).await;
+        answers
+            .into_iter()
+            .find(|answer| answer.status() != 204)
+            .ok_or("all passed")
+    });
+    error_code(refused.await.unwrap()).await
+}
+
+async fn error_code(answer: Response) -> u64 {
+    assert!(answer.status() != 429 || answer.headers().contains_key("retry-after"));
+    answer.json::<Value>().await.unwrap()["errorCode"]
+        .as_u64()
+        .unwrap()
+}
+
+/// Waits until the nodes have taken a limit from the settings.
+async fn until_limited(hub: &OwnHub, setting: &str, limit: u64) {
+    let path = "/admin/overview";
+    let has_it = |now: &Value| {
+        let throttles = now["throttles"].as_array().unwrap();
+        throttles
+            .iter()
+            .any(|one| one["class"] == setting && one["limit"] == limit)
+    };
+    get_when(&hub.owner(), path, has_it).await;
+}
+
+#[tokio::test]
+async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
+    let hub = OwnHub::start("throttle-sdks", 181, 1, &[]).await;
+    let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
+    let address = hub.node(1).address.to_string();
+    let at_node = |text: String| text.replace(lamp.credential.host.as_str(), &address);
+    let backend = at_node(policy(&hub, "backend", "RegistryRead").await);
+    roost(
+        &hub,
+        "hub set throttle.device_telemetry_per_second=2 throttle.device_twins_per_second=1",
+    )
+    .await;
+
+    println!("HTTPS refuses the device that floods, and no other");
+    assert_eq!(flood(&hub.owner(), &lamp).await, 429_005);
+    send(&hub.owner(), &press, "x").await;
+    let named = get(&hub.owner(), "/admin/events?text=429005&last=100").await;
+    let named = column(&named["operations"], "deviceId");
+    assert!(
+        !named.is_empty() && named.iter().all(|device| device == "lamp"),
+        "{named:?}"
+    );
+
+    println!("MQTT delays it, and keeps its connection");
+    let ca = hub.folder().join("ca.pem");
+    let device = at_node(press.credential.connection_string());
+    let arguments = ["--device", &device, "--ca", ca.to_str().unwrap()].map(str::to_owned);
+    python::run_with(&ca, "throttling.py", &arguments)
+        .await
+        .unwrap();
+    let connection = get(&hub.owner(), "/devices/press/connection").await;
+    assert_eq!(connection["history"].as_array().unwrap().len(), 1);
+
+    println!("AMQP and the service SDK get the error after which they try again");
+    roost(&hub, "hub set throttle.registry_per_second=1").await;
+    until_limited(&hub, "registry_per_second", 1).await;
+    let arguments = [("device", device.as_str()), ("owner", &backend)];
+    node_js::run_with(&ca, "throttling.js", &arguments)
+        .await
+        .unwrap();
+    let stored = get(
+        &hub.owner(),
+        "/messages/events/merged?from=earliest&text=retried",
+    )
+    .await;
+    assert_eq!(stored["events"].as_array().unwrap().len(), 4);
+}
+
+#[tokio::test]
+async fn a_hubs_limits_hold_over_all_its_nodes() {
+    let hub = OwnHub::start("throttle-hub", 182, 3, &[]).await;
+    let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
+    let owners = [1, 2, 3].map(|node| hub.owner_at(node));
+
+    println!("counting refuses nothing");
+    roost(
+        &hub,
+        "hub set throttle.mode=count throttle.telemetry_per_second=3",
+    )
+    .await;
+    let counted = until("a count", SOON, async || {
+        join_all((0..10).map(|_| send(&owners[0], &lamp, "x"))).await;
+        let counted = hub.metric(r#"roost_throttled_total{mode="count"}"#).await;
+        if counted > 0.0 {
+            Ok(())
+        } else {
+            Err("nothing is counted")
+        }
+    });
+    counted.await.unwrap();
+
+    println!("three nodes together pass what the limit allows");
+    roost(&hub, "hub set throttle.mode=enforce").await;
+    for owner in &owners {
+        assert_eq!(flood(owner, &lamp).await, 429_001);
+    }
+    let (began, mut passed) = (Instant::now(), 0);
+    while began.elapsed().as_secs() < 4 || passed == 0 {
+        let posts = owners
+            .iter()
+            .cycle()
+            .take(9)
+            .map(|owner| post(owner, &lamp, "x"));
+        passed += join_all(posts)
+            .await
+            .iter()
+            .filter(|answer| answer.status() == 204)
+            .count();
+    }
+    // With the whole limit at each node it would be 9 a second. The buckets' contents come on top.
+    let allowed = 5.0 * began.elapsed().as_secs_f64() + 9.0;
+    assert!(passed as f64 <= allowed, "{passed} of at most {allowed}");
+
+    println!("connections are counted over all nodes");
+    let _first = attach(&hub, 1, &lamp);
+    roost(
+        &hub,
+        "hub set throttle.telemetry_per_second=0 throttle.max_connections=1",
+    )
+    .await;
+    let refused = until("CONNACK 3", SOON, async || match hub.connack(2, &press).1 {
+        Some(UNAVAILABLE) => Ok(()),
+        code => Err(format!("{code:?}")),
+    });
+    refused.await.unwrap();
+    println!("a device at that limit may replace its own connection");
+    attach(&hub, 1, &lamp);
+
+    println!("a day's quota is used up at one node for all");
+    roost(
+        &hub,
+        "hub set throttle.max_connections=0 throttle.daily_messages=15",
+    )
+    .await;
+    assert_eq!(flood(&owners[0], &lamp).await, 403_002);
+    assert_eq!(flood(&owners[2], &press).await, 403_002);
+}
+
+#[tokio::test]
+async fn an_owner_cannot_raise_or_switch_off_the_operators_ceiling() {
+    let hub = OwnHub::start("throttle-ceiling", 185, 1, &[]).await;
+    let lamp = hub.device("lamp").await;
+    let key = roost(&hub, "cluster key").await;
+    let operator = hub
+        .operator(1)
+        .with_connection_string(connection_string_in(&key));
+    let created = operator
+        .run(&["hub", "create", "second.test", "--partitions", "1"])
+        .await
+        .unwrap();
+    let ceiling = [
+        "hub",
+        "ceiling",
+        lamp.credential.host.as_str(),
+        "throttle.telemetry_per_second=2",
+    ];
+    operator.run(&ceiling).await.unwrap();
+
+    assert!(hub.operator(1).run(&ceiling).await.is_err());
+    let raised = hub
+        .operator(1)
+        .run(&["hub", "set", "throttle.telemetry_per_second=1000"])
+        .await;
+    assert!(format!("{:#}", raised.unwrap_err()).contains("ceiling"));
+    roost(&hub, "hub set throttle.mode=count").await;
+    until_limited(&hub, "telemetry_per_second", 2).await;
+    assert_eq!(flood(&hub.owner(), &lamp).await, 429_001);
+
+    println!("another hub is not limited");
+    let second = client_with(&hub, connection_string_in(&created));
+    let pump = second
+        .create_device(&"pump".parse().unwrap())
+        .await
+        .unwrap();
+    let posts = (0..20).map(|_| {
+        let request = second.request(Method::POST, "/devices/pump/messages/events");
+        request
+            .header("Authorization", pump.token())
+            .body("x")
+            .send()
+    });
+    for answer in join_all(posts).await {
+        assert_eq!(answer.unwrap().status(), 204);
+    }
+}
