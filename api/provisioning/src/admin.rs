@@ -1,0 +1,84 @@
+//! The service API: settings, enrollments, groups and registrations.
+
+mod change;
+mod enrollments;
+mod registrations;
+mod settings;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use roost_edge::Edge;
+use roost_model::document::Document;
+use roost_model::{ETag, ErrorCode, Permissions, Precondition};
+
+use crate::enrollment::Detail;
+use crate::error::Error;
+
+/// The provisioning service of one hub, as a caller with certain permissions sees it. The caller has checked the
+/// permission that a request needs as a whole; those for twins, keys and webhooks are checked here.
+#[derive(Debug, Clone)]
+pub struct Administration {
+    edge: Edge,
+    permissions: Permissions,
+}
+
+/// A page of a list.
+#[derive(Debug, Clone)]
+pub struct Page<T> {
+    pub items: Vec<T>,
+    /// The token for the next page, if there may be one.
+    pub continuation: Option<String>,
+}
+
+impl Administration {
+    /// `edge` is pinned to the hub.
+    pub fn new(edge: Edge, permissions: Permissions) -> Administration {
+        Administration { edge, permissions }
+    }
+
+    /// Replaces or deletes a document that has the version `read`. False if another change came first.
+    async fn swap_document<D: Document + Clone + Send + Sync>(
+        &self,
+        id: &str,
+        read: Option<ETag>,
+        after: Option<&D>,
+    ) -> Result<bool, Error> {
+        let was_created = AtomicBool::new(false);
+        let change = |before: Option<D>| {
+            let is_created = read.is_none() && before.is_some();
+            was_created.store(is_created, Ordering::Relaxed);
+            Ok(if is_created { before } else { after.cloned() })
+        };
+        let precondition = read.map_or(Precondition::None, Precondition::Matches);
+        match self
+            .edge
+            .client()
+            .update_document(id, precondition, change)
+            .await
+        {
+            Ok(_) => Ok(!was_created.load(Ordering::Relaxed)),
+            Err(error) if error.code() == ErrorCode::PreconditionFailed => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn has_twins(&self) -> bool {
+        self.permissions.contains(Permissions::SERVICE_CONNECT)
+    }
+
+    fn is_owner(&self) -> bool {
+        let all = Permissions::REGISTRY_READ
+            .union(Permissions::REGISTRY_WRITE)
+            .union(Permissions::SERVICE_CONNECT)
+            .union(Permissions::DEVICE_CONNECT);
+        self.permissions.contains(all)
+    }
+
+    fn detail(&self, with_secrets: bool) -> Detail {
+        Detail {
+            credentials: with_secrets,
+            twin: self.has_twins(),
+            whole_url: with_secrets && self.is_owner(),
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Writes enrollments and groups by compare-and-swap.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use roost_admin::provisioning as api;
+use roost_model::kv::{Keyspace, Transaction};
+use roost_model::{ErrorCode, PartitionId, Precondition};
+
+use super::Administration;
+use crate::catalog::Catalog;
+use crate::enrollment::{Enrollment, EnrollmentKind, Parser};
+use crate::error::Error;
+use crate::id::Id;
+use crate::store::{Store, encode, key};
+
+const MAX_GROUPS: usize = 200;
+/// Enrollments that are read, and then written, together.
+const BATCH: usize = 256;
+/// Bytes after which a transaction takes no further enrollment.
+const TRANSACTION_BYTES: usize = 512 * 1024;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Create,
+    Put,
+    Delete,
+}
+
+#[derive(Debug)]
+pub(super) struct Change {
+    pub(super) id: Id,
+    pub(super) mode: Mode,
+    pub(super) document: api::Enrollment,
+    pub(super) precondition: Precondition,
+}
+
+/// The enrollment after a change; none after a deletion.
+type Outcome = Result<Option<Enrollment>, Error>;
+
+impl Change {
+    fn decide(&self, parser: &Parser<'_>, stored: Option<&Enrollment>) -> Outcome {
+        let (name, id) = (parser.kind.name(), self.id.as_str());
+        match (self.mode, stored) {
+            (Mode::Delete, None) => Err(Error::not_found(name, id)),
+            (Mode::Create, Some(_)) => Err(Error::new(
+                ErrorCode::GenericConflict,
+                format!("the {name} {id:?} exists already"),
+            )),
+            _ if !self.precondition.allows(stored.map(Enrollment::etag)) => {
+                Err(Error::changed(name, id))
+            }
+            (Mode::Delete, Some(_)) => Ok(None),
+            _ => parser
+                .parse(&self.id, self.document.clone(), stored)
+                .map(Some),
+        }
+    }
+}
+
+impl Administration {
+    pub(super) async fn apply_one(&self, kind: EnrollmentKind, change: Change) -> Outcome {
+        let changes = [change];
+        let outcome = self.apply(kind, &changes).await?.pop();
+        outcome.map_or(Ok(None), |(_, outcome)| outcome)
+    }
+
+    /// Makes changes of different ids, and gives the outcome of each, in any order.
+    pub(super) async fn apply<'c>(
+        &self,
+        kind: EnrollmentKind,
+        changes: &'c [Change],
+    ) -> Result<Vec<(&'c Change, Outcome)>, Error> {
+        let settings = self.settings().await?;
+        let parser = Parser {
+            edge: &self.edge,
+            settings: &settings,
+            kind,
+            may_set_twin: self.has_twins(),
+            may_set_webhook: self.is_owner(),
+        };
+        if kind == EnrollmentKind::Group {
+            let mut outcomes = Vec::new();
+            for change in changes {
+                outcomes.push((change, self.change_group(&parser, change).await));
+            }
+            return Ok(outcomes);
+        }
+        let mut by_partition: BTreeMap<PartitionId, Vec<&Change>> = BTreeMap::new();
+        for change in changes {
+            by_partition
+                .entry(Store(&self.edge).partition(&change.id))
+                .or_default()
+                .push(change);
+        }
+        let mut work = Vec::new();
+        for (partition, changes) in &by_partition {
+            work.push(self.change_partition(&parser, *partition, changes));
+        }
+        Ok(join_all(work).await.into_iter().flatten().collect())
+    }
+
+    async fn change_partition<'c>(
+        &self,
+        parser: &Parser<'_>,
+        partition: PartitionId,
+        changes: &[&'c Change],
+    ) -> Vec<(&'c Change, Outcome)> {
+        let mut outcomes: Vec<Outcome> = Vec::new();
+        while let Some(rest) = changes
+            .get(outcomes.len()..)
+            .filter(|rest| !rest.is_empty())
+        {
+            match self
+                .commit_some(parser, partition, rest.get(..BATCH).unwrap_or(rest))
+                .await
+            {
+                Ok(done) => outcomes.extend(done),
+                Err(error) if error.is_conflict() => {}
+                Err(error) => outcomes.resize(changes.len(), Err(error)),
+            }
+        }
+        changes.iter().copied().zip(outcomes).collect()
+    }
+
+    /// Makes as many of the changes as fit into one transaction, and gives their outcomes.
+    async fn commit_some(
+        &self,
+        parser: &Parser<'_>,
+        partition: PartitionId,
+        changes: &[&Change],
+    ) -> Result<Vec<Outcome>, Error> {
+        let store = Store(&self.edge);
+        let keys: Vec<_> = changes
+            .iter()
+            .map(|change| key(Keyspace::Enrollment, &change.id))
+            .collect();
+        let rows = store.rows::<Enrollment>(partition, keys.clone()).await?;
+        let (mut transaction, mut outcomes, mut bytes) = (Transaction::default(), Vec::new(), 0);
+        for ((change, key), row) in changes.iter().zip(keys).zip(rows) {
+            if bytes >= TRANSACTION_BYTES {
+                break;
+            }
+            let outcome = change.decide(parser, row.as_ref().map(|row| &row.value));
+            if let Ok(after) = &outcome {
+                let value = after.as_ref().map(encode);
+                bytes += value.as_ref().map_or(0, Vec::len);
+                transaction = transaction.expect(key.clone(), row.map(|row| row.etag));
+                transaction = match value {
+                    Some(value) => transaction.put(key, value),
+                    None => transaction.delete(key),
+                };
+            }
+            outcomes.push(outcome);
+        }
+        if !transaction.writes.is_empty() {
+            store.commit(partition, transaction).await?;
+        }
+        Ok(outcomes)
+    }
+
+    async fn change_group(&self, parser: &Parser<'_>, change: &Change) -> Outcome {
+        let id = change.id.key();
+        loop {
+            let (stored, etag) = self.edge.client().document::<Enrollment>(&id)?.unzip();
+            let after = change.decide(parser, stored.as_ref())?;
+            if let Some(group) = &after {
+                check_among_groups(&*Catalog::of(&self.edge)?, group)?;
+            }
+            if self.swap_document(&id, etag, after.as_ref()).await? {
+                return Ok(after);
+            }
+        }
+    }
+}
+
+/// Refuses a group past the limit, and one with the certificate of another group.
+fn check_among_groups(catalog: &Catalog, group: &Enrollment) -> Result<(), Error> {
+    let others = || {
+        catalog
+            .groups
+            .values()
+            .filter(|other| !other.id.matches(group.id.as_str()))
+    };
+    if others().count() >= MAX_GROUPS {
+        let cause = format!("the hub has {MAX_GROUPS} enrollment groups, which is the limit");
+        return Err(Error::new(ErrorCode::IotHubQuotaExceeded, cause));
+    }
+    let has_certificate = |other: &Enrollment| {
+        catalog
+            .signers(group)
+            .any(|own| catalog.signers(other).any(|theirs| theirs.der == own.der))
+    };
+    if let Some(other) = others().find(|other| has_certificate(other)) {
+        let cause = format!(
+            "the group {:?} has this certificate already: a certificate belongs to one group",
+            other.id.as_str()
+        );
+        return Err(Error::new(ErrorCode::GenericConflict, cause));
+    }
+    Ok(())
+}

@@ -1,0 +1,299 @@
+//! The requests about individual enrollments and groups.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use roost_admin::provisioning as api;
+use roost_model::kv::Keyspace;
+use roost_model::{ErrorCode, Permissions, Precondition};
+
+use super::change::{Change, Mode};
+use super::{Administration, Page};
+use crate::catalog::Catalog;
+use crate::enrollment::{Detail, Enrollment, EnrollmentKind};
+use crate::error::Error;
+use crate::id::{Id, shortened};
+use crate::registration::Registration;
+use crate::store::{Cursor, Store, decode};
+
+const MAX_BULK_CHANGES: usize = 1000;
+
+impl Administration {
+    /// An enrollment without its keys.
+    ///
+    /// # Errors
+    /// 404201 if there is none.
+    pub async fn enrollment(
+        &self,
+        kind: EnrollmentKind,
+        id: &str,
+    ) -> Result<api::Enrollment, Error> {
+        let (enrollment, registration) = self.find(kind, id).await?;
+        Ok(self.show(&enrollment, registration.as_ref(), self.detail(false)))
+    }
+
+    /// An enrollment's keys or certificates.
+    ///
+    /// # Errors
+    /// 404201 if there is none.
+    pub async fn attestation(
+        &self,
+        kind: EnrollmentKind,
+        id: &str,
+    ) -> Result<api::Attestation, Error> {
+        Ok(self.find(kind, id).await?.0.attestation.show(true))
+    }
+
+    /// Creates or replaces an enrollment, and gives it with its keys.
+    ///
+    /// # Errors
+    /// 400004 with the name of an invalid field, 401002 for a twin or webhook without the permission, 409000 for the
+    /// certificate of another group, 412001 when the precondition fails.
+    pub async fn put_enrollment(
+        &self,
+        kind: EnrollmentKind,
+        id: &str,
+        document: api::Enrollment,
+        precondition: Precondition,
+    ) -> Result<api::Enrollment, Error> {
+        let id = Id::parse(kind.id_field(), id)?;
+        if let Some(other) = id_in(kind, &document).filter(|other| !id.matches(other)) {
+            let problem = format!(
+                "the body has {:?}; it must be {:?}, as in the path",
+                shortened(other),
+                id.as_str()
+            );
+            return Err(Error::field(kind.id_field(), problem));
+        }
+        let change = Change {
+            id,
+            mode: Mode::Put,
+            document,
+            precondition,
+        };
+        let stored = self.apply_one(kind, change).await?;
+        let detail = Detail {
+            whole_url: false,
+            ..self.detail(true)
+        };
+        Ok(stored.map(|stored| stored.show(detail)).unwrap_or_default())
+    }
+
+    /// Deletes an enrollment. Its devices and their registrations stay.
+    ///
+    /// # Errors
+    /// 404201 if there is none, 412001 when the precondition fails.
+    pub async fn delete_enrollment(
+        &self,
+        kind: EnrollmentKind,
+        id: &str,
+        precondition: Precondition,
+    ) -> Result<(), Error> {
+        let change = Change {
+            id: Id::parse(kind.id_field(), id)?,
+            mode: Mode::Delete,
+            document: api::Enrollment::default(),
+            precondition,
+        };
+        self.apply_one(kind, change).await.map(drop)
+    }
+
+    /// Makes many changes, each for itself.
+    ///
+    /// # Errors
+    /// 400004 for an unknown mode, and for no or too many changes.
+    pub async fn bulk(
+        &self,
+        kind: EnrollmentKind,
+        operation: api::BulkEnrollmentOperation,
+    ) -> Result<api::BulkEnrollmentResult, Error> {
+        let (mode, has_etags) = bulk_mode(operation.mode.as_deref().unwrap_or_default())?;
+        let (field, documents) = match kind {
+            EnrollmentKind::Individual => ("enrollments", operation.enrollments),
+            EnrollmentKind::Group => (
+                "enrollmentGroups",
+                operation.enrollment_groups.or(operation.enrollments),
+            ),
+        };
+        let documents = documents.unwrap_or_default();
+        if !(1..=MAX_BULK_CHANGES).contains(&documents.len()) {
+            let problem = format!(
+                "has {} items; it must have 1 to {MAX_BULK_CHANGES}",
+                documents.len()
+            );
+            return Err(Error::field(field, problem));
+        }
+        let (mut changes, mut errors, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for document in documents {
+            let text = id_in(kind, &document).unwrap_or_default();
+            match Id::parse(kind.id_field(), text) {
+                Ok(id) if seen.insert(id.key()) => {
+                    let precondition = match (has_etags, document.etag.as_deref()) {
+                        (true, None) => Precondition::Never,
+                        (true, etag) => Precondition::from_if_match(etag),
+                        (false, _) => Precondition::None,
+                    };
+                    changes.push(Change {
+                        id,
+                        mode,
+                        document,
+                        precondition,
+                    });
+                }
+                Ok(_) => {
+                    let error = Error::new(
+                        ErrorCode::DeviceDefinedMultipleTimes,
+                        "the id is in the request twice",
+                    );
+                    errors.push(bulk_error(kind, text, &error));
+                }
+                Err(error) => errors.push(bulk_error(kind, text, &error)),
+            }
+        }
+        for (change, result) in self.apply(kind, &changes).await? {
+            if let Err(error) = result {
+                errors.push(bulk_error(kind, change.id.as_str(), &error));
+            }
+        }
+        Ok(api::BulkEnrollmentResult {
+            is_successful: errors.is_empty(),
+            errors,
+        })
+    }
+
+    /// A page of enrollments, `with_secrets` for an export.
+    ///
+    /// # Errors
+    /// 400004 for a query other than `*`, 401002 for secrets without RegistryWrite.
+    pub async fn enrollments(
+        &self,
+        kind: EnrollmentKind,
+        query: &str,
+        continuation: Option<&str>,
+        max: usize,
+        with_secrets: bool,
+    ) -> Result<Page<api::Enrollment>, Error> {
+        check_query(query)?;
+        if with_secrets && !self.permissions.contains(Permissions::REGISTRY_WRITE) {
+            return Err(Error::not_permitted(
+                "includeKeys needs a policy with the permission RegistryWrite",
+            ));
+        }
+        let detail = self.detail(with_secrets);
+        if kind == EnrollmentKind::Group {
+            let catalog = Catalog::of(&self.edge)?;
+            let start = continuation.map_or(Bound::Unbounded, Bound::Excluded);
+            let mut rest = catalog.groups.range::<str, _>((start, Bound::Unbounded));
+            let page: Vec<_> = rest.by_ref().take(max).collect();
+            return Ok(Page {
+                items: page.iter().map(|(_, group)| group.show(detail)).collect(),
+                continuation: rest.next().and(page.last()).map(|(id, _)| (*id).clone()),
+            });
+        }
+        let store = Store(&self.edge);
+        let (batches, next) = store
+            .list(Keyspace::Enrollment, &[], Cursor::parse(continuation)?, max)
+            .await?;
+        let mut items = Vec::new();
+        for batch in &batches {
+            let registrations = store.registrations_of(batch, 0).await?;
+            for (entry, registration) in batch.entries.iter().zip(&registrations) {
+                items.push(self.show(&decode(entry)?.value, registration.as_ref(), detail));
+            }
+        }
+        let continuation = next.map(|cursor| cursor.token());
+        Ok(Page {
+            items,
+            continuation,
+        })
+    }
+
+    async fn find(
+        &self,
+        kind: EnrollmentKind,
+        id: &str,
+    ) -> Result<(Enrollment, Option<Registration>), Error> {
+        let id = Id::parse(kind.id_field(), id)?;
+        let (enrollment, row) = match kind {
+            EnrollmentKind::Individual => {
+                Store(&self.edge).enrollment_and_registration(&id).await?
+            }
+            EnrollmentKind::Group => {
+                let catalog = Catalog::of(&self.edge)?;
+                (
+                    catalog
+                        .groups
+                        .get(&id.key())
+                        .map(|group| Enrollment::clone(group)),
+                    None,
+                )
+            }
+        };
+        let enrollment = enrollment.ok_or_else(|| Error::not_found(kind.name(), id.as_str()))?;
+        Ok((enrollment, row.map(|row| row.value)))
+    }
+
+    fn show(
+        &self,
+        enrollment: &Enrollment,
+        registration: Option<&Registration>,
+        detail: Detail,
+    ) -> api::Enrollment {
+        api::Enrollment {
+            registration_state: registration.map(|registration| registration.state(&self.edge)),
+            ..enrollment.show(detail)
+        }
+    }
+}
+
+fn id_in(kind: EnrollmentKind, document: &api::Enrollment) -> Option<&str> {
+    match kind {
+        EnrollmentKind::Individual => document.registration_id.as_deref(),
+        EnrollmentKind::Group => document.enrollment_group_id.as_deref(),
+    }
+}
+
+/// The mode, and whether the documents' entity tags count. `update` also creates.
+fn bulk_mode(name: &str) -> Result<(Mode, bool), Error> {
+    match name.to_ascii_lowercase().as_str() {
+        "create" => Ok((Mode::Create, false)),
+        "update" => Ok((Mode::Put, false)),
+        "updateifmatchetag" => Ok((Mode::Put, true)),
+        "delete" => Ok((Mode::Delete, false)),
+        _ => Err(Error::field(
+            "mode",
+            format!(
+                "unknown mode {:?}: expected create, update, updateIfMatchETag or delete",
+                shortened(name)
+            ),
+        )),
+    }
+}
+
+fn bulk_error(kind: EnrollmentKind, id: &str, error: &Error) -> api::BulkEnrollmentError {
+    let id = |of| (kind == of).then(|| shortened(id));
+    api::BulkEnrollmentError {
+        registration_id: id(EnrollmentKind::Individual),
+        enrollment_group_id: id(EnrollmentKind::Group),
+        error_code: error.code().number(),
+        error_status: error.message().to_owned(),
+    }
+}
+
+/// Takes the forms of "all" that the SDKs' samples and `az` write.
+fn check_query(query: &str) -> Result<(), Error> {
+    let lower = query.to_ascii_lowercase();
+    match lower.split_whitespace().collect::<Vec<_>>().as_slice() {
+        []
+        | ["*"]
+        | ["select", "*"]
+        | ["select", "*", "from", "enrollments" | "enrollmentgroups"] => Ok(()),
+        _ => Err(Error::field(
+            "query",
+            format!(
+                "{:?} is not supported: expected `*` or `SELECT *`",
+                shortened(query)
+            ),
+        )),
+    }
+}

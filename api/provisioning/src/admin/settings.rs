@@ -1,0 +1,183 @@
+//! The id scope and the links to other hubs.
+
+use roost_admin::provisioning::{LinkedHub, NewLink, ProvisioningStatus, ProvisioningUpdate};
+use roost_model::kv::Keyspace;
+use roost_model::{ConnectionString, ConnectionSubject, ErrorCode};
+
+use super::Administration;
+use crate::catalog::{Catalog, hub_of_scope};
+use crate::error::Error;
+use crate::id::{check_scope, shortened};
+use crate::random;
+use crate::settings::{HubRef, Link, Settings};
+use crate::store::Store;
+
+const MAX_LINKS: usize = 50;
+
+impl Administration {
+    /// The settings and the counts. The first call generates the id scope.
+    ///
+    /// # Errors
+    /// 409000 before the cluster's upgrade is finished, 503001 without a leader.
+    pub async fn status(&self) -> Result<ProvisioningStatus, Error> {
+        let (edge, settings) = (&self.edge, self.settings().await?);
+        let holder = hub_of_scope(edge, &settings.scope);
+        let other = holder.filter(|holder| holder.unit().id() != edge.unit().id());
+        let links = settings.links.iter().map(|link| LinkedHub {
+            name: link.hub.clone(),
+            policy: link.policy.clone(),
+            is_valid: link.open(edge).is_ok(),
+        });
+        let linked_hubs = links.collect();
+        let groups = Catalog::of(edge)?.groups.len();
+        Ok(ProvisioningStatus {
+            id_scope: settings.scope,
+            host_name: edge.hub().to_string(),
+            overwrite: settings.overwrite,
+            linked_hubs,
+            shadowed_by: other.map(|other| other.hub().to_string()),
+            enrollments: Store(edge).count(Keyspace::Enrollment).await?,
+            enrollment_groups: groups as u64,
+            registrations: Store(edge).count(Keyspace::Registration).await?,
+        })
+    }
+
+    /// Changes the id scope or `overwrite`.
+    ///
+    /// # Errors
+    /// 400004 for a malformed scope, 409000 for the scope or name of another hub.
+    pub async fn update(&self, update: ProvisioningUpdate) -> Result<(), Error> {
+        if let Some(scope) = &update.id_scope {
+            self.check_scope_is_free(scope)?;
+        }
+        self.change_settings(|settings| {
+            if let Some(scope) = &update.id_scope {
+                if !settings.scope.eq_ignore_ascii_case(scope) {
+                    settings.scope_since = self.edge.now();
+                }
+                settings.scope.clone_from(scope);
+            }
+            settings.overwrite = update.overwrite.unwrap_or(settings.overwrite);
+            Ok(())
+        })
+        .await
+        .map(drop)
+    }
+
+    fn check_scope_is_free(&self, scope: &str) -> Result<(), Error> {
+        check_scope(scope)?;
+        let holders = [hub_of_scope(&self.edge, scope), self.edge.named(scope).ok()];
+        if holders
+            .iter()
+            .flatten()
+            .any(|other| other.unit().id() != self.edge.unit().id())
+        {
+            let cause = format!("the id scope {scope} is the scope or the name of another hub");
+            return Err(Error::new(ErrorCode::GenericConflict, cause));
+        }
+        Ok(())
+    }
+
+    /// Links another hub of the cluster, or gives its link a new key.
+    ///
+    /// # Errors
+    /// 400004 unless the connection string is that of a policy of that hub with RegistryWrite and ServiceConnect.
+    pub async fn link(&self, name: &str, request: NewLink) -> Result<(), Error> {
+        const FIELD: &str = "connectionString";
+        let text = request
+            .connection_string
+            .ok_or_else(|| Error::field(FIELD, "it is missing"))?;
+        let given = ConnectionString::parse(&text).map_err(|error| Error::field(FIELD, error))?;
+        if self.edge.is_hub(name) {
+            return Err(Error::invalid(format!(
+                "{name} is this hub, which needs no link"
+            )));
+        }
+        // One message for all causes, so that an owner cannot probe for the hubs and policies of others.
+        let refused = || {
+            let problem = format!(
+                "must be that of a policy with RegistryWrite and ServiceConnect of the hub {:?} in this cluster",
+                shortened(name)
+            );
+            Error::field(FIELD, problem)
+        };
+        let other = self
+            .edge
+            .named(name)
+            .ok()
+            .filter(|other| other.is_hub(given.host.as_str()));
+        let (Some(other), ConnectionSubject::Policy(policy)) = (other, given.subject) else {
+            return Err(refused());
+        };
+        let link = Link {
+            hub: other.hub().to_string(),
+            policy,
+            key: given.key.fingerprint(),
+        };
+        link.open(&self.edge).map_err(|_| refused())?;
+        self.change_settings(|settings| {
+            // A hub that was renamed keeps the name of its link, which assignments refer to.
+            if let Some(known) = settings
+                .links
+                .iter_mut()
+                .find(|known| other.is_hub(&known.hub))
+            {
+                (known.policy, known.key) = (link.policy.clone(), link.key);
+            } else if settings.links.len() < MAX_LINKS {
+                settings.links.push(link.clone());
+            } else {
+                return Err(Error::invalid(format!(
+                    "at most {MAX_LINKS} hubs can be linked"
+                )));
+            }
+            Ok(())
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Removes a link. The identities in that hub stay.
+    ///
+    /// # Errors
+    /// 404000 if the hub is not linked.
+    pub async fn unlink(&self, name: &str) -> Result<(), Error> {
+        self.change_settings(|settings| {
+            let Some(HubRef::Linked(hub)) = settings.find_hub(&self.edge, name) else {
+                let cause = format!("there is no link to a hub {:?}", shortened(name));
+                return Err(Error::new(ErrorCode::GenericNotFound, cause));
+            };
+            settings.links.retain(|link| link.hub != hub);
+            Ok(())
+        })
+        .await
+        .map(drop)
+    }
+
+    /// The settings, which are stored on first use.
+    pub(super) async fn settings(&self) -> Result<Settings, Error> {
+        self.change_settings(|_| Ok(())).await
+    }
+
+    async fn change_settings(
+        &self,
+        change: impl Fn(&mut Settings) -> Result<(), Error>,
+    ) -> Result<Settings, Error> {
+        let client = self.edge.client();
+        loop {
+            let (before, etag) = client.document::<Settings>("")?.unzip();
+            let mut after = before.clone().unwrap_or_else(|| Settings {
+                scope: random::id_scope(),
+                scope_since: self.edge.now(),
+                overwrite: false,
+                links: Vec::new(),
+            });
+            change(&mut after)?;
+            if before.as_ref() == Some(&after) {
+                return Ok(after);
+            }
+            if self.swap_document("", etag, Some(&after)).await? {
+                return Ok(after);
+            }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Chooses the hub of a device.
+
+use ring::digest;
+use roost_edge::Edge;
+use roost_model::ErrorCode;
+
+use crate::enrollment::{AllocationPolicy, Enrollment};
+use crate::error::Error;
+use crate::id::Id;
+use crate::registration::Assignment;
+use crate::settings::{HubRef, Settings};
+
+/// The hubs to which a device may be assigned; never empty.
+pub(crate) fn candidates(
+    own: &Edge,
+    settings: &Settings,
+    enrollment: &Enrollment,
+    current: Option<&Assignment>,
+) -> Result<Vec<HubRef>, Error> {
+    let current = current.filter(|current| settings.has_hub(own, &current.hub));
+    if let Some(current) = current.filter(|_| !enrollment.may_change_hub) {
+        return Ok(vec![current.hub.clone()]);
+    }
+    let names = match enrollment.hubs.as_slice() {
+        [] => enrollment.only_hub.as_slice(),
+        names => names,
+    };
+    let hubs = match names {
+        [] if enrollment.policy == AllocationPolicy::Static => vec![HubRef::Own],
+        [] => settings.hubs(),
+        names => names
+            .iter()
+            .filter_map(|name| settings.find_hub(own, name))
+            .collect(),
+    };
+    let hubs: Vec<HubRef> = hubs
+        .into_iter()
+        .filter(|hub| settings.has_hub(own, hub))
+        .collect();
+    if hubs.is_empty() {
+        let cause = format!(
+            "none of the enrollment's hubs is linked: {}",
+            names.join(", ")
+        );
+        return Err(Error::new(
+            ErrorCode::CustomAllocationIotHubNotSpecified,
+            cause,
+        ));
+    }
+    Ok(hubs)
+}
+
+/// Rendezvous hashing: a new hub takes its share from each of the others, and no other device moves.
+pub(crate) fn by_hash(id: &Id, hubs: Vec<HubRef>) -> HubRef {
+    let weight = |hub: &HubRef| {
+        let name = match hub {
+            HubRef::Own => "",
+            HubRef::Linked(name) => name,
+        };
+        let text = format!("{name}/{}", id.key());
+        digest::digest(&digest::SHA256, text.as_bytes())
+            .as_ref()
+            .to_vec()
+    };
+    hubs.into_iter().max_by_key(weight).unwrap_or(HubRef::Own)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_hub_takes_a_share_and_moves_nobody_else() {
+        let linked = |name: &str| HubRef::Linked(name.to_owned());
+        let mut moved = 0;
+        for number in 0..3000 {
+            let id = Id::parse("id", &format!("pump-{number}")).unwrap();
+            let before = by_hash(&id, vec![HubRef::Own, linked("a")]);
+            let after = by_hash(&id, vec![linked("b"), linked("a"), HubRef::Own]);
+            assert!(after == before || after == linked("b"));
+            moved += usize::from(after != before);
+        }
+        assert!((900..1100).contains(&moved), "{moved}");
+    }
+}

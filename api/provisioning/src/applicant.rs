@@ -1,0 +1,449 @@
+//! The requests of a device that registers, whatever the protocol.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_admin::provisioning::{RegistrationRequest, RegistrationState};
+use roost_edge::{Credential, Edge};
+use roost_model::exact::check_integers;
+use roost_model::throttle::OperationClass;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use crate::attest::{Attested, Attester};
+use crate::catalog::{self, Catalog};
+use crate::enrollment::AllocationPolicy;
+use crate::error::Error;
+use crate::id::{DeviceAddress, Id, shortened};
+use crate::operation::{self, Placement, RETRY_BACKOFF};
+use crate::registration::{Operation, Progress, Registration, Step};
+use crate::reply::{Reply, operation_number};
+use crate::settings::{HubRef, Settings};
+use crate::store::{Row, Store};
+use crate::webhook::WebhookCall;
+use crate::{allocation, metrics, random};
+
+/// Bytes of the body of a request to register.
+pub const MAX_REQUEST_BYTES: usize = 64 * 1024;
+/// The time after which a device is told to poll, or to try again.
+pub const RETRY_AFTER_SECONDS: u16 = 1;
+/// The silence after which the connection of a device that registers is closed.
+pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a request waits for a leader. Some clients never try again; Python waits 30 s for an answer.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(18);
+
+/// A device that claims a registration id. Each of its requests checks the credential anew. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Applicant(Arc<Claim>);
+
+#[derive(Debug)]
+struct Claim {
+    /// Pinned to the hub of the scope.
+    edge: Edge,
+    scope: String,
+    id: Id,
+    credential: Credential,
+}
+
+/// A device whose credential was accepted, and its registration.
+struct Known {
+    catalog: Arc<Catalog>,
+    attested: Attested,
+    row: Option<Row<Registration>>,
+}
+
+impl Applicant {
+    /// Selects the hub by the id scope.
+    ///
+    /// # Errors
+    /// 400004 for a malformed registration id, 401002 for an unknown scope, 503001 while the node is starting.
+    pub fn new(
+        node: &Edge,
+        address: DeviceAddress<'_>,
+        credential: Credential,
+    ) -> Result<Applicant, Error> {
+        let claim = Id::parse("registrationId", address.registration_id).and_then(|id| {
+            if node.all_hubs().is_empty() {
+                return Err(Error::unavailable("the node is starting"));
+            }
+            let unknown = || {
+                Error::unauthorized(format!(
+                    "no hub has the id scope {:?}",
+                    shortened(address.scope)
+                ))
+            };
+            Ok(Claim {
+                edge: catalog::hub_of_scope(node, address.scope).ok_or_else(unknown)?,
+                scope: address.scope.to_owned(),
+                id,
+                credential,
+            })
+        });
+        let claim = claim.inspect_err(|error| metrics::refused("", error.code()))?;
+        Ok(Applicant(Arc::new(claim)))
+    }
+
+    /// The edge of the hub that has the scope.
+    pub fn edge(&self) -> &Edge {
+        &self.0.edge
+    }
+
+    /// Whether an address names this device.
+    pub fn has_address(&self, address: DeviceAddress<'_>) -> bool {
+        self.0.scope.eq_ignore_ascii_case(address.scope)
+            && self.0.id.matches(address.registration_id)
+    }
+
+    /// Selects the hub and checks the credential, for a protocol with connections. Logs a refusal.
+    ///
+    /// # Errors
+    /// As [`Applicant::new`] and [`Applicant::authenticate`].
+    pub async fn connect(
+        node: &Edge,
+        address: DeviceAddress<'_>,
+        credential: Credential,
+        peer: &str,
+    ) -> Result<Applicant, Error> {
+        let applicant = Applicant::new(node, address, credential).inspect_err(|error| {
+            log_refusal(None, peer, &shortened(address.registration_id), error);
+        })?;
+        let checked = applicant.authenticate().await;
+        checked.inspect_err(|error| drop(applicant.report(peer, error)))?;
+        Ok(applicant)
+    }
+
+    /// Checks the credential, and writes nothing.
+    ///
+    /// # Errors
+    /// 401002 for a credential that fits no enrollment, 503001 without a leader.
+    pub async fn authenticate(&self) -> Result<(), Error> {
+        self.serve(|claim| async move { claim.attest().await.map(drop) })
+            .await
+    }
+
+    /// Registers the device, or joins the operation that is under way. The answer is always `assigning`, for the
+    /// status 202: several clients take nothing else.
+    ///
+    /// # Errors
+    /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 past the hub's rate of connections.
+    pub async fn register(&self, body: &[u8]) -> Result<Reply, Error> {
+        let payload = Arc::new(self.0.payload_of(body));
+        let number = self.serve(move |claim| {
+            let payload = Arc::clone(&payload);
+            async move {
+                let known = claim.attest().await?;
+                let payload = Result::as_ref(&payload).map_err(Error::clone)?;
+                claim.edge.throttle(OperationClass::Connect)?;
+                claim.register(known, payload.as_ref()).await
+            }
+        });
+        Ok(Reply::new(number.await?, self.0.bare_state("assigning")))
+    }
+
+    /// Gives the state of an operation, or of a later one that has replaced it.
+    ///
+    /// # Errors
+    /// As [`Applicant::authenticate`]; 404201 for an unknown operation.
+    pub async fn poll(&self, operation_id: &str) -> Result<Reply, Error> {
+        let asked = operation_number(operation_id);
+        let id = shortened(operation_id);
+        self.serve(move |claim| {
+            let id = id.clone();
+            async move {
+                match (claim.state().await?, asked) {
+                    (Some((number, state)), Some(asked)) if asked <= number => {
+                        Ok(Reply::new(asked, state))
+                    }
+                    _ => Err(Error::not_found("operation", &id)),
+                }
+            }
+        })
+        .await
+    }
+
+    /// Gives the state of the last registration.
+    ///
+    /// # Errors
+    /// As [`Applicant::authenticate`]; 404201 if the device has not registered.
+    pub async fn last_state(&self) -> Result<RegistrationState, Error> {
+        self.serve(|claim| async move {
+            let state = claim.state().await?.map(|(_, state)| state);
+            state.ok_or_else(|| Error::not_found("registration", claim.id.as_str()))
+        })
+        .await
+    }
+
+    /// Logs a refusal of a protocol other than HTTP, and gives its body for the device.
+    pub fn report(&self, peer: &str, error: &Error) -> String {
+        let tracking_id = log_refusal(
+            Some(self.0.edge.hub_label()),
+            peer,
+            self.0.id.as_str(),
+            error,
+        );
+        error.body(&tracking_id, self.0.edge.now())
+    }
+
+    /// Runs a request on the hub's runtime to its end, and again after a conflict or while there is no leader.
+    async fn serve<T, F>(
+        &self,
+        request: impl Fn(Arc<Claim>) -> F + Send + 'static,
+    ) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Error>> + Send + 'static,
+    {
+        let claim = Arc::clone(&self.0);
+        let served = self.0.edge.runtime().spawn(async move {
+            let deadline = Instant::now() + LEADER_TIMEOUT;
+            loop {
+                let attempt = Box::pin(request(Arc::clone(&claim)));
+                let error = match attempt.await {
+                    Err(error) if error.is_conflict() || error.code().http_status() == 503 => error,
+                    result => return result,
+                };
+                if Instant::now() >= deadline {
+                    return Err(Error::unavailable(&error.to_string()));
+                }
+                tokio::time::sleep(RETRY_BACKOFF).await;
+            }
+        });
+        let result = served
+            .await
+            .unwrap_or_else(|_| Err(Error::unavailable("the node is stopping")));
+        result.inspect_err(|error| metrics::refused(self.0.edge.hub_label(), error.code()))
+    }
+}
+
+impl Claim {
+    async fn attest(&self) -> Result<Known, Error> {
+        if matches!(self.credential, Credential::None) {
+            return Err(Error::unauthorized(
+                "neither a token nor a certificate was given",
+            ));
+        }
+        let (individual, row) = Store(&self.edge)
+            .enrollment_and_registration(&self.id)
+            .await?;
+        let catalog = Catalog::of(&self.edge)?;
+        let attester = Attester {
+            catalog: &catalog,
+            scope: &self.scope,
+            id: &self.id,
+            now: self.edge.now(),
+        };
+        let last_group = row.as_ref().and_then(|row| row.value.group.as_ref());
+        let attested = attester.attest(&self.credential, individual, last_group)?;
+        Ok(Known {
+            catalog,
+            attested,
+            row,
+        })
+    }
+
+    /// The number of the last operation and its state. Resumes the operation if it has stalled.
+    async fn state(&self) -> Result<Option<(u64, RegistrationState)>, Error> {
+        let known = self.attest().await?;
+        let Some(Row {
+            value: registration,
+            ..
+        }) = known.row
+        else {
+            let is_disabled = !known.attested.enrollment.is_enabled;
+            return Ok(is_disabled.then(|| (0, self.bare_state("disabled"))));
+        };
+        operation::resume_if_stalled(&self.edge, &registration);
+        let mut state = registration.state_for_device(&self.edge);
+        state.registration_id = self.id.as_str().to_owned();
+        Ok(Some((registration.number, state)))
+    }
+
+    fn bare_state(&self, status: &str) -> RegistrationState {
+        RegistrationState {
+            registration_id: self.id.as_str().to_owned(),
+            status: status.to_owned(),
+            ..RegistrationState::default()
+        }
+    }
+
+    /// Checks the body of a request to register, which may be empty, and gives its payload.
+    fn payload_of(&self, body: &[u8]) -> Result<Option<Value>, Error> {
+        if body.len() > MAX_REQUEST_BYTES {
+            return Err(Error::field(
+                "body",
+                format!("must have at most {MAX_REQUEST_BYTES} bytes"),
+            ));
+        }
+        // Programs in C may send the end of their string.
+        let body = body.strip_suffix(&[0]).unwrap_or(body);
+        let text = roost_model::text::decode(body).map_err(|error| Error::field("body", error))?;
+        if text.trim().is_empty() {
+            return Ok(None);
+        }
+        check_integers(text.as_bytes()).map_err(|error| Error::field("body", error))?;
+        let request: RegistrationRequest =
+            serde_json::from_str(&text).map_err(|error| Error::field("body", error))?;
+        if request.tpm.is_some() {
+            return Err(Error::field(
+                "tpm",
+                "TPM attestation is not supported: use a key or a certificate",
+            ));
+        }
+        if request.csr.is_some() {
+            return Err(Error::field(
+                "csr",
+                "certificate signing requests are not supported",
+            ));
+        }
+        match request.registration_id {
+            Some(id) if !self.id.matches(&id) => Err(Error::field(
+                "registrationId",
+                format!(
+                    "the body has {:?}; it must be {:?}, as in the address",
+                    shortened(&id),
+                    self.id.as_str()
+                ),
+            )),
+            _ => Ok(request.payload),
+        }
+    }
+
+    /// Gives the number of the operation to poll.
+    async fn register(&self, known: Known, payload: Option<&Value>) -> Result<u64, Error> {
+        let (edge, row) = (&self.edge, known.row.as_ref());
+        let before = row.map(|row| &row.value);
+        if let Some(open) = before.filter(|before| before.operation().is_some()) {
+            operation::resume_if_stalled(edge, open);
+            return Ok(open.number);
+        }
+        let enrollment = &known.attested.enrollment;
+        let mut after = Registration::begin(
+            &self.id,
+            enrollment.group(),
+            before,
+            Progress::Disabled,
+            edge.now(),
+        );
+        let mut has_written = false;
+        if enrollment.is_enabled {
+            match self.assign(&known, payload, &mut after).await {
+                Ok(written) => has_written = written,
+                Err(error) if error.is_transient() || error.is_conflict() => return Err(error),
+                Err(error) => after.progress = Progress::Failed(error),
+            }
+        } else if before.is_none() && after.group.is_some() {
+            // A group is disabled when its key has leaked, and that key must not add rows.
+            metrics::finished(edge, after.progress.name());
+            return Ok(0);
+        }
+        if let Some(before) =
+            before.filter(|before| !has_written && is_same_outcome(before, &after))
+        {
+            let is_assigned = matches!(before.progress, Progress::Assigned { .. });
+            metrics::finished(
+                edge,
+                if is_assigned {
+                    "unchanged"
+                } else {
+                    before.progress.name()
+                },
+            );
+            return Ok(before.number);
+        }
+        operation::store(edge, row, &after).await?;
+        if after.operation().is_some() {
+            operation::start(edge, &after);
+        }
+        Ok(after.number)
+    }
+
+    /// Assigns the device at once, or puts the operation into `after`. Gives whether an identity was written.
+    async fn assign(
+        &self,
+        known: &Known,
+        payload: Option<&Value>,
+        after: &mut Registration,
+    ) -> Result<bool, Error> {
+        let settings = known.catalog.settings()?;
+        let mut operation = self.plan(settings, &known.attested, after, payload)?;
+        if !matches!(operation.step, Step::Allocate(_)) {
+            let placement = Placement {
+                own: &self.edge,
+                settings,
+                id: &self.id,
+                row: known.row.as_ref(),
+                operation: &operation,
+            };
+            if let Some((placed, has_written)) = Box::pin(placement.place_at_once()).await? {
+                after.assignment = Some(placement.assignment(placed));
+                after.progress = Progress::Assigned {
+                    substatus: placed.substatus,
+                    payload: None,
+                };
+                return Ok(has_written);
+            }
+            operation.step = placement.first_step();
+        }
+        after.progress = Progress::Assigning(Box::new(operation));
+        Ok(false)
+    }
+
+    fn plan(
+        &self,
+        settings: &Settings,
+        attested: &Attested,
+        registration: &Registration,
+        payload: Option<&Value>,
+    ) -> Result<Operation, Error> {
+        let (enrollment, current) = (&attested.enrollment, registration.assignment.as_ref());
+        let hubs = allocation::candidates(&self.edge, settings, enrollment, current)?;
+        let call = match enrollment.policy {
+            AllocationPolicy::Custom => {
+                WebhookCall::new(&self.edge, &self.id, attested, current, &hubs, payload)
+            }
+            _ => None,
+        };
+        let (target, step) = match call {
+            Some(call) => (HubRef::Own, Step::Allocate(call)),
+            None => (allocation::by_hash(&self.id, hubs), Step::Create),
+        };
+        // A device that writes its id in another case keeps its identity.
+        let is_same = |device: &&roost_model::DeviceId| {
+            enrollment.device_id.is_none()
+                && device
+                    .as_str()
+                    .eq_ignore_ascii_case(attested.device.as_str())
+        };
+        let device = current.map(|current| &current.device).filter(is_same);
+        Ok(Operation {
+            device: device.unwrap_or(&attested.device).clone(),
+            proof: attested.proof.clone(),
+            iot_edge: enrollment.iot_edge,
+            migrates_data: enrollment.migrates_data,
+            target,
+            twin: enrollment.twin.clone(),
+            payload: None,
+            step,
+        })
+    }
+}
+
+/// Gives the line's tracking id.
+fn log_refusal(hub: Option<&str>, peer: &str, id: &str, error: &Error) -> String {
+    let (tracking, code) = (random::tracking_id(), error.code());
+    if error.is_transient() {
+        tracing::debug!(hub, %peer, ?id, %code, %tracking, "registration refused: {error}");
+    } else {
+        tracing::warn!(hub, %peer, ?id, %code, %tracking, "registration refused: {error}");
+    }
+    tracking
+}
+
+/// Whether the stored row says all that the new one would.
+fn is_same_outcome(before: &Registration, after: &Registration) -> bool {
+    let is_same = match (&before.progress, &after.progress) {
+        (Progress::Assigned { payload, .. }, Progress::Assigned { .. }) => payload.is_none(),
+        (before, after) => before == after,
+    };
+    is_same && before.assignment == after.assignment && before.group == after.group
+}

@@ -1,0 +1,107 @@
+//! A hub's provisioning settings, groups and CAs, decoded once for each change of them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roost_edge::Edge;
+use roost_model::document::{DocumentKey, DocumentKind};
+use roost_model::{ErrorCode, TrustStore, UnitId};
+
+use crate::enrollment::{Attestation, Certificate, Enrollment};
+use crate::error::Error;
+use crate::settings::Settings;
+
+#[derive(Debug)]
+pub(crate) struct Catalog {
+    /// The revision of the hub's settings from which it was made.
+    revision: u64,
+    settings: Option<Settings>,
+    /// By their ids in lower case.
+    pub(crate) groups: BTreeMap<String, Arc<Enrollment>>,
+    pub(crate) trust: TrustStore,
+    authorities: BTreeMap<String, Certificate>,
+}
+
+/// The newest catalog of each hub.
+#[derive(Debug, Default)]
+pub(crate) struct Cache(Mutex<BTreeMap<UnitId, Arc<Catalog>>>);
+
+impl Catalog {
+    /// The catalog as this node knows it; 401001 once the hub is deleted.
+    pub(crate) fn of(edge: &Edge) -> Result<Arc<Catalog>, Error> {
+        let (id, meta) = (
+            edge.unit().id(),
+            edge.unit().cluster().meta().borrow().clone(),
+        );
+        let deleted = || Error::new(ErrorCode::IotHubNotFound, "the hub was deleted");
+        let hub = &meta.units.get(&id).ok_or_else(deleted)?.settings;
+        let cache: Arc<Cache> = edge.extension().unwrap_or_default();
+        if let Some(cached) = cache
+            .0
+            .lock()
+            .get(&id)
+            .filter(|one| one.revision == hub.revision)
+        {
+            return Ok(Arc::clone(cached));
+        }
+        let mut groups = BTreeMap::new();
+        let documents = meta.documents.get(&id).into_iter();
+        for (key, stored) in documents.flat_map(|all| all.of_kind(DocumentKind::EnrollmentGroup)) {
+            groups.insert(key.to_owned(), Arc::new(stored.read::<Enrollment>()?));
+        }
+        let settings = meta.document(id, &DocumentKey::of::<Settings>(""));
+        let authorities = hub.authorities.iter().map(|(name, authority)| {
+            let (der, facts) = (authority.certificate.clone(), authority.facts.clone());
+            (name.clone(), Certificate { der, facts })
+        });
+        let catalog = Arc::new(Catalog {
+            revision: hub.revision,
+            settings: settings.map(|stored| stored.read()).transpose()?,
+            groups,
+            trust: TrustStore::new(hub.authorities.values()),
+            authorities: authorities.collect(),
+        });
+        let mut cached = cache.0.lock();
+        cached.retain(|hub, _| meta.units.contains_key(hub));
+        cached.insert(id, Arc::clone(&catalog));
+        Ok(catalog)
+    }
+
+    /// The settings; a hub has none before provisioning is first used.
+    pub(crate) fn settings(&self) -> Result<&Settings, Error> {
+        let missing =
+            || Error::unavailable("this node does not have the hub's provisioning settings yet");
+        self.settings.as_ref().ok_or_else(missing)
+    }
+
+    /// The CA certificates of a group.
+    pub(crate) fn signers<'a>(
+        &'a self,
+        group: &'a Enrollment,
+    ) -> impl Iterator<Item = &'a Certificate> {
+        let (given, named): (&[Certificate], &[String]) = match &group.attestation {
+            Attestation::SigningCertificates(list) => (list, &[]),
+            Attestation::Authorities(names) => (&[], names),
+            _ => (&[], &[]),
+        };
+        given
+            .iter()
+            .chain(named.iter().filter_map(|name| self.authorities.get(name)))
+    }
+}
+
+/// The hub whose devices use a scope: of those that have it, the one that has had it longest.
+pub(crate) fn hub_of_scope(node: &Edge, scope: &str) -> Option<Edge> {
+    let holders = node.all_hubs().into_iter().filter_map(|edge| {
+        let catalog = Catalog::of(&edge).ok()?;
+        let settings = catalog.settings.as_ref()?;
+        settings
+            .scope
+            .eq_ignore_ascii_case(scope)
+            .then_some((settings.scope_since, edge))
+    });
+    holders
+        .min_by_key(|(since, _)| *since)
+        .map(|(_, edge)| edge)
+}

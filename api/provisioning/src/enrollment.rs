@@ -1,0 +1,205 @@
+//! Individual enrollments and enrollment groups, as they are stored.
+
+mod parse;
+mod show;
+
+use bincode::{Decode, Encode};
+use roost_model::document::{Document, DocumentKind, InvalidDocument};
+use roost_model::twin::{Object, SectionChange, TwinLimits};
+use roost_model::{
+    CertificateFacts, DeviceId, ETag, Limits, Patch, SymmetricKeys, Timestamp, TwinUpdate,
+};
+use serde_json::{Map, Value};
+
+pub(crate) use self::parse::Parser;
+pub(crate) use self::show::Detail;
+use crate::error::Error;
+use crate::id::Id;
+
+/// The two kinds of enrollments.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum EnrollmentKind {
+    /// For one device.
+    Individual,
+    /// For all devices with a derived key, or with a certificate below a CA.
+    Group,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Enrollment {
+    pub(crate) kind: EnrollmentKind,
+    pub(crate) id: Id,
+    pub(crate) device_id: Option<DeviceId>,
+    pub(crate) attestation: Attestation,
+    pub(crate) is_enabled: bool,
+    pub(crate) twin: InitialTwin,
+    pub(crate) iot_edge: bool,
+    pub(crate) policy: AllocationPolicy,
+    /// Names of the hubs to choose from; empty for all.
+    pub(crate) hubs: Vec<String>,
+    /// The one hub to assign, if `hubs` is empty.
+    pub(crate) only_hub: Option<String>,
+    pub(crate) webhook: Option<WebhookDefinition>,
+    pub(crate) may_change_hub: bool,
+    pub(crate) migrates_data: bool,
+    /// A JSON object.
+    pub(crate) device_information: Option<String>,
+    pub(crate) created_at: Timestamp,
+    /// Grows with every change, and is the entity tag.
+    pub(crate) updated_at: Timestamp,
+}
+
+/// The lists hold the primary, and the secondary if there is one.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Attestation {
+    Keys(SymmetricKeys),
+    ClientCertificates(Vec<Certificate>),
+    SigningCertificates(Vec<Certificate>),
+    /// Names of the hub's CAs.
+    Authorities(Vec<String>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Certificate {
+    pub(crate) der: Vec<u8>,
+    pub(crate) facts: CertificateFacts,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct InitialTwin {
+    pub(crate) tags: Option<Patch>,
+    pub(crate) desired: Option<Patch>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum AllocationPolicy {
+    Hashed,
+    GeoLatency,
+    Static,
+    Custom,
+}
+
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct WebhookDefinition {
+    pub(crate) url: String,
+    pub(crate) api_version: Option<String>,
+}
+
+/// Only groups are documents.
+impl Document for Enrollment {
+    const KIND: DocumentKind = DocumentKind::EnrollmentGroup;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        let id = Id::parse(self.kind.id_field(), self.id.as_str());
+        id.map(drop)
+            .map_err(|error| InvalidDocument::Content(error.to_string()))
+    }
+}
+
+impl EnrollmentKind {
+    pub(crate) fn id_field(self) -> &'static str {
+        match self {
+            EnrollmentKind::Individual => "registrationId",
+            EnrollmentKind::Group => "enrollmentGroupId",
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            EnrollmentKind::Individual => "enrollment",
+            EnrollmentKind::Group => "enrollment group",
+        }
+    }
+}
+
+impl Enrollment {
+    pub(crate) fn etag(&self) -> ETag {
+        ETag(self.updated_at.as_millis())
+    }
+
+    /// The id, if this is a group.
+    pub(crate) fn group(&self) -> Option<Id> {
+        (self.kind == EnrollmentKind::Group).then(|| self.id.clone())
+    }
+}
+
+impl AllocationPolicy {
+    const ALL: [Self; 4] = [Self::Hashed, Self::GeoLatency, Self::Static, Self::Custom];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Hashed => "hashed",
+            Self::GeoLatency => "geoLatency",
+            Self::Static => "static",
+            Self::Custom => "custom",
+        }
+    }
+}
+
+impl WebhookDefinition {
+    /// The URL without its query and password, which may be secrets.
+    pub(crate) fn masked_url(&self) -> String {
+        let Ok(mut url) = url::Url::parse(&self.url) else {
+            return String::new();
+        };
+        if url.query().is_some() {
+            url.set_query(Some("****"));
+        }
+        if url.password().is_some() {
+            // Fails only for URLs without a host.
+            let _ = url.set_password(Some("****"));
+        }
+        url.into()
+    }
+}
+
+impl std::fmt::Debug for WebhookDefinition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.masked_url())
+    }
+}
+
+impl InitialTwin {
+    /// Checks a twin against the rules and sizes of a hub.
+    pub(crate) fn parse(
+        twin: roost_admin::provisioning::InitialTwin,
+        limits: &Limits,
+    ) -> Result<InitialTwin, Error> {
+        let section = |field: &str, section: Option<Map<String, Value>>| {
+            let Some(section) = section.filter(|section| !section.is_empty()) else {
+                return Ok(None);
+            };
+            let object: Object = serde_json::from_value(Value::Object(section))
+                .map_err(|error| Error::field(field, error))?;
+            let patch = Patch::new(object, limits).map_err(|error| Error::field(field, error))?;
+            Ok::<_, Error>(Some(patch))
+        };
+        let desired = twin.properties.and_then(|properties| properties.desired);
+        let twin = InitialTwin {
+            tags: section("initialTwin.tags", twin.tags)?,
+            desired: section("initialTwin.properties.desired", desired)?,
+        };
+        twin.update()
+            .create(Timestamp::NEVER, TwinLimits::from(limits))
+            .map_err(|error| Error::field("initialTwin", error))?;
+        Ok(twin)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tags.is_none() && self.desired.is_none()
+    }
+
+    pub(crate) fn update(&self) -> TwinUpdate {
+        TwinUpdate {
+            tags: self.tags.clone().map(SectionChange::Replace),
+            desired: self.desired.clone().map(SectionChange::Replace),
+            reported: None,
+        }
+    }
+}
+
+/// The time of a change: `now`, and in any case later than the change before.
+pub(crate) fn next_time(before: Option<Timestamp>, now: Timestamp) -> Timestamp {
+    before.map_or(now, |before| now.max(Timestamp(before.0.saturating_add(1))))
+}

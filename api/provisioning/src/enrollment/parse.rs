@@ -1,0 +1,406 @@
+//! Checks a document of the service API, and makes the enrollment that it describes.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use roost_admin::provisioning as api;
+use roost_edge::Edge;
+use roost_model::text::is_blank;
+use roost_model::x509::{certificates_from, thumbprints};
+use roost_model::{CertificateFacts, DeviceId, Identity, SymmetricKey, SymmetricKeys};
+
+use super::{
+    AllocationPolicy, Attestation, Certificate, Enrollment, EnrollmentKind, InitialTwin,
+    WebhookDefinition, next_time,
+};
+use crate::error::Error;
+use crate::id::{Id, shortened};
+use crate::random;
+use crate::settings::Settings;
+
+const MAX_CERTIFICATE_BYTES: usize = 16 * 1024;
+const MAX_INFORMATION_BYTES: usize = 8 * 1024;
+const MAX_URL_BYTES: usize = 2048;
+const MAX_API_VERSION_BYTES: usize = 64;
+
+/// The hub and the caller for which documents are checked.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Parser<'a> {
+    pub(crate) edge: &'a Edge,
+    pub(crate) settings: &'a Settings,
+    pub(crate) kind: EnrollmentKind,
+    pub(crate) may_set_twin: bool,
+    pub(crate) may_set_webhook: bool,
+}
+
+impl Parser<'_> {
+    /// The enrollment that replaces `stored`. Secrets that the document leaves out are kept.
+    pub(crate) fn parse(
+        &self,
+        id: &Id,
+        document: api::Enrollment,
+        stored: Option<&Enrollment>,
+    ) -> Result<Enrollment, Error> {
+        let now = self.edge.now();
+        let reprovision = document.reprovision_policy.unwrap_or_default();
+        let webhook = document.custom_allocation_definition;
+        let webhook = self.webhook(webhook, stored.and_then(|one| one.webhook.as_ref()))?;
+        let hubs = document.iot_hubs.unwrap_or_default();
+        let enrollment = Enrollment {
+            kind: self.kind,
+            id: stored.map_or(id, |stored| &stored.id).clone(),
+            device_id: self.device_id(document.device_id)?,
+            attestation: self.attestation(id, document.attestation, stored)?,
+            is_enabled: is_enabled(document.provisioning_status)?,
+            twin: self.twin(document.initial_twin, stored)?,
+            iot_edge: document.capabilities.and_then(|one| one.iot_edge) == Some(true),
+            policy: policy(document.allocation_policy, webhook.is_some())?,
+            hubs: self.hubs("iotHubs", hubs)?,
+            only_hub: (self.hubs("iotHubHostName", given(document.iot_hub_host_name))?).pop(),
+            webhook,
+            may_change_hub: reprovision.update_hub_assignment.unwrap_or(true),
+            migrates_data: reprovision.migrate_device_data.unwrap_or(true),
+            device_information: information(document.optional_device_information)?,
+            created_at: stored.map_or(now, |stored| stored.created_at),
+            updated_at: next_time(stored.map(|stored| stored.updated_at), now),
+        };
+        if enrollment.policy == AllocationPolicy::Static && enrollment.hubs.len() > 1 {
+            return Err(Error::field("iotHubs", "the policy static takes one hub"));
+        }
+        Ok(enrollment)
+    }
+
+    fn device_id(&self, text: Option<String>) -> Result<Option<DeviceId>, Error> {
+        let Some(text) = given(text) else {
+            return Ok(None);
+        };
+        if self.kind == EnrollmentKind::Group {
+            return Err(Error::field("deviceId", "a group must not have one"));
+        }
+        let id = DeviceId::parse(&text).map_err(|error| Error::field("deviceId", error))?;
+        let allowed = Identity::device(id.clone()).check_new();
+        allowed.map_err(|error| Error::field("deviceId", error))?;
+        Ok(Some(id))
+    }
+
+    fn twin(
+        &self,
+        twin: Option<api::InitialTwin>,
+        stored: Option<&Enrollment>,
+    ) -> Result<InitialTwin, Error> {
+        let twin = InitialTwin::parse(twin.unwrap_or_default(), &self.edge.limits())?;
+        match (self.may_set_twin, twin.is_empty()) {
+            (true, _) => Ok(twin),
+            // The caller was not shown the stored twin.
+            (false, true) => Ok(stored.map(|one| one.twin.clone()).unwrap_or_default()),
+            (false, false) => Err(Error::not_permitted(
+                "initialTwin needs a policy with the permission ServiceConnect",
+            )),
+        }
+    }
+
+    fn hubs(
+        &self,
+        field: &str,
+        names: impl IntoIterator<Item = String>,
+    ) -> Result<Vec<String>, Error> {
+        let mut hubs = Vec::new();
+        for name in names {
+            let hub = self.settings.find_hub(self.edge, &name).ok_or_else(|| {
+                let name = shortened(&name);
+                Error::field(field, format!("{name:?} must be this hub or a linked one"))
+            })?;
+            let name = hub.name(self.edge);
+            if !hubs.contains(&name) {
+                hubs.push(name);
+            }
+        }
+        Ok(hubs)
+    }
+
+    fn webhook(
+        &self,
+        definition: Option<api::CustomAllocation>,
+        stored: Option<&WebhookDefinition>,
+    ) -> Result<Option<WebhookDefinition>, Error> {
+        const FIELD: &str = "customAllocationDefinition.webhookUrl";
+        let definition = definition.unwrap_or_default();
+        let api_version = definition.api_version;
+        if api_version
+            .as_ref()
+            .is_some_and(|text| text.len() > MAX_API_VERSION_BYTES)
+        {
+            let problem = format!("must have at most {MAX_API_VERSION_BYTES} bytes");
+            return Err(Error::field(
+                "customAllocationDefinition.apiVersion",
+                problem,
+            ));
+        }
+        let url = match (given(definition.webhook_url), stored) {
+            (None, None) => return Ok(None),
+            (Some(url), Some(stored)) if url == stored.masked_url() => stored.url.clone(),
+            _ if !self.may_set_webhook => {
+                return Err(Error::not_permitted(
+                    "customAllocationDefinition can only be changed by a policy with all permissions",
+                ));
+            }
+            (None, Some(_)) => return Ok(None),
+            (Some(url), _) => checked_url(&url).map_err(|problem| Error::field(FIELD, problem))?,
+        };
+        Ok(Some(WebhookDefinition { url, api_version }))
+    }
+
+    fn attestation(
+        &self,
+        id: &Id,
+        attestation: Option<api::Attestation>,
+        stored: Option<&Enrollment>,
+    ) -> Result<Attestation, Error> {
+        let stored = stored.map(|stored| &stored.attestation);
+        let Some(attestation) = attestation else {
+            return stored.cloned().map_or_else(|| keys(None, None), Ok);
+        };
+        let implied = if attestation.x509.is_some() {
+            "x509"
+        } else {
+            "symmetricKey"
+        };
+        let kind = attestation.kind.as_deref().unwrap_or(implied);
+        match kind.to_ascii_lowercase().as_str() {
+            "symmetrickey" => keys(attestation.symmetric_key, stored),
+            "x509" => self.x509(id, attestation.x509.unwrap_or_default(), stored),
+            "tpm" => Err(Error::field(
+                "attestation.type",
+                "tpm is not supported: expected symmetricKey or x509",
+            )),
+            _ => Err(Error::field(
+                "attestation.type",
+                format!(
+                    "unknown type {:?}: expected symmetricKey or x509",
+                    shortened(kind)
+                ),
+            )),
+        }
+    }
+
+    fn x509(
+        &self,
+        id: &Id,
+        x509: api::X509Attestation,
+        stored: Option<&Attestation>,
+    ) -> Result<Attestation, Error> {
+        use EnrollmentKind::{Group, Individual};
+        let (own, signing) = (x509.client_certificates, x509.signing_certificates);
+        match (self.kind, own, signing, x509.ca_references) {
+            (Individual, Some(pair), None, None) => {
+                const FIELD: &str = "attestation.x509.clientCertificates";
+                let list = certificates(FIELD, pair, stored)?;
+                let mut names = list
+                    .iter()
+                    .map(|one| one.facts.common_name.as_deref().unwrap_or_default());
+                if let Some(name) = names.find(|name| !id.matches(name)) {
+                    let (name, id) = (shortened(name), id.as_str());
+                    let problem = format!(
+                        "the common name is {name:?}; it must be the registration id {id:?}"
+                    );
+                    return Err(Error::field(FIELD, problem));
+                }
+                Ok(Attestation::ClientCertificates(list))
+            }
+            (Group, None, Some(pair), None) => {
+                const FIELD: &str = "attestation.x509.signingCertificates";
+                let list = certificates(FIELD, pair, stored)?;
+                if list.iter().any(|one| !one.facts.is_authority) {
+                    return Err(Error::field(
+                        FIELD,
+                        "must be root or intermediate CA certificates",
+                    ));
+                }
+                Ok(Attestation::SigningCertificates(list))
+            }
+            (Group, None, None, Some(references)) => self.authorities(references),
+            (Individual, ..) => Err(Error::field(
+                "attestation.x509",
+                "an individual enrollment must have clientCertificates, and nothing else",
+            )),
+            (Group, ..) => Err(Error::field(
+                "attestation.x509",
+                "a group must have either signingCertificates or caReferences",
+            )),
+        }
+    }
+
+    fn authorities(&self, references: api::CaReferences) -> Result<Attestation, Error> {
+        const FIELD: &str = "attestation.x509.caReferences";
+        let names = [references.primary, references.secondary];
+        let names: Vec<String> = names.into_iter().filter_map(given).collect();
+        if names.is_empty() {
+            return Err(Error::field(FIELD, "primary is missing"));
+        }
+        for name in &names {
+            let found = self.edge.client().authority(name);
+            found.map_err(|_| {
+                Error::field(
+                    FIELD,
+                    format!("the hub has no CA named {:?}", shortened(name)),
+                )
+            })?;
+        }
+        Ok(Attestation::Authorities(names))
+    }
+}
+
+/// SDKs write an empty string for an absent one.
+fn given(text: Option<String>) -> Option<String> {
+    text.filter(|text| !text.is_empty())
+}
+
+fn is_enabled(status: Option<String>) -> Result<bool, Error> {
+    let Some(status) = given(status) else {
+        return Ok(true);
+    };
+    let parsed = roost_model::Status::parse(&status).ok_or_else(|| {
+        let problem = format!(
+            "unknown status {:?}: expected enabled or disabled",
+            shortened(&status)
+        );
+        Error::field("provisioningStatus", problem)
+    })?;
+    Ok(parsed == roost_model::Status::Enabled)
+}
+
+fn policy(name: Option<String>, has_webhook: bool) -> Result<AllocationPolicy, Error> {
+    let Some(name) = given(name) else {
+        return Ok(if has_webhook {
+            AllocationPolicy::Custom
+        } else {
+            AllocationPolicy::Hashed
+        });
+    };
+    let mut all = AllocationPolicy::ALL.into_iter();
+    match all.find(|policy| policy.name().eq_ignore_ascii_case(&name)) {
+        Some(AllocationPolicy::Custom) if !has_webhook => Err(Error::field(
+            "allocationPolicy",
+            "custom needs customAllocationDefinition.webhookUrl",
+        )),
+        Some(policy) => Ok(policy),
+        None => Err(Error::field(
+            "allocationPolicy",
+            format!(
+                "unknown policy {:?}: expected hashed, geoLatency, static or custom",
+                shortened(&name)
+            ),
+        )),
+    }
+}
+
+fn information(
+    object: Option<serde_json::Map<String, serde_json::Value>>,
+) -> Result<Option<String>, Error> {
+    let text = object.map(|object| serde_json::Value::Object(object).to_string());
+    if text
+        .as_ref()
+        .is_some_and(|text| text.len() > MAX_INFORMATION_BYTES)
+    {
+        let problem = format!("must have at most {MAX_INFORMATION_BYTES} bytes");
+        return Err(Error::field("optionalDeviceInformation", problem));
+    }
+    Ok(text)
+}
+
+fn checked_url(text: &str) -> Result<String, String> {
+    if text.len() > MAX_URL_BYTES {
+        return Err(format!("must have at most {MAX_URL_BYTES} bytes"));
+    }
+    let url = url::Url::parse(text).map_err(|error| error.to_string())?;
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err("must begin with https:// or http://".to_owned());
+    }
+    if url.query() == Some("****") || url.password() == Some("****") {
+        return Err("a part of it is masked as ****: the whole URL is required".to_owned());
+    }
+    Ok(url.into())
+}
+
+fn keys(
+    keys: Option<api::SymmetricKeyAttestation>,
+    stored: Option<&Attestation>,
+) -> Result<Attestation, Error> {
+    let keys = keys.unwrap_or_default();
+    let stored = match stored {
+        Some(Attestation::Keys(keys)) => Some(keys),
+        _ => None,
+    };
+    let key = |name: &str, text: Option<String>, stored: Option<&SymmetricKey>| match given(text) {
+        Some(text) => SymmetricKey::from_base64(&text)
+            .map_err(|error| Error::field(&format!("attestation.symmetricKey.{name}"), error)),
+        None => Ok(stored.cloned().unwrap_or_else(random::key)),
+    };
+    Ok(Attestation::Keys(SymmetricKeys {
+        primary: key(
+            "primaryKey",
+            keys.primary_key,
+            stored.map(|keys| &keys.primary),
+        )?,
+        secondary: key(
+            "secondaryKey",
+            keys.secondary_key,
+            stored.map(|keys| &keys.secondary),
+        )?,
+    }))
+}
+
+fn certificates(
+    field: &str,
+    pair: api::CertificatePair,
+    stored: Option<&Attestation>,
+) -> Result<Vec<Certificate>, Error> {
+    let stored = match stored {
+        Some(Attestation::ClientCertificates(list) | Attestation::SigningCertificates(list)) => {
+            list.as_slice()
+        }
+        _ => &[],
+    };
+    let mut list = Vec::new();
+    for (name, one) in [("primary", pair.primary), ("secondary", pair.secondary)] {
+        let invalid =
+            |problem: String| Error::field(&format!("{field}.{name}.certificate"), problem);
+        let one = one.unwrap_or_default();
+        let thumbprint = one.info.and_then(|info| info.sha256_thumbprint);
+        match (given(one.certificate), thumbprint) {
+            (Some(text), _) => list.push(certificate(&text).map_err(invalid)?),
+            (None, Some(thumbprint)) => {
+                let is_named = |one: &&Certificate| {
+                    let [_, sha256] = thumbprints(&one.der);
+                    sha256.eq_ignore_ascii_case(&thumbprint)
+                };
+                let kept = stored.iter().find(is_named).cloned();
+                list.push(kept.ok_or_else(|| {
+                    invalid(
+                        "it is missing: `info` alone only keeps a stored certificate".to_owned(),
+                    )
+                })?);
+            }
+            (None, None) => {}
+        }
+    }
+    if list.is_empty() {
+        return Err(Error::field(field, "primary.certificate is missing"));
+    }
+    Ok(list)
+}
+
+/// The first certificate of PEM text, of DER in base64, or of PEM in base64.
+fn certificate(text: &str) -> Result<Certificate, String> {
+    let unwrapped = || {
+        let bytes = STANDARD.decode(text.replace(is_blank, "")).ok()?;
+        certificates_from(&bytes).ok()
+    };
+    let found = certificates_from(text.as_bytes());
+    let found = found.or_else(|error| unwrapped().ok_or_else(|| error.to_string()))?;
+    let der = found.into_iter().next().unwrap_or_default();
+    if der.len() > MAX_CERTIFICATE_BYTES {
+        return Err(format!("must have at most {MAX_CERTIFICATE_BYTES} bytes"));
+    }
+    let facts = CertificateFacts::read(&der).map_err(|error| error.to_string())?;
+    Ok(Certificate { der, facts })
+}

@@ -1,0 +1,122 @@
+//! The error of the provisioning service.
+
+use roost_actors::client::HubError;
+use roost_edge::Refusal;
+use roost_model::{CodecError, ErrorCode};
+
+/// A refused request. `Display` gives the cause, for the log; [`Error::message`] is for the client.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, bincode::Encode, bincode::Decode)]
+#[error("{cause}")]
+pub struct Error {
+    code: ErrorCode,
+    cause: String,
+    /// Replaces the cause for the client.
+    public: Option<String>,
+}
+
+impl Error {
+    pub(crate) fn new(code: ErrorCode, cause: impl Into<String>) -> Error {
+        Error {
+            code,
+            cause: cause.into(),
+            public: None,
+        }
+    }
+
+    /// 400004.
+    pub fn invalid(cause: impl Into<String>) -> Error {
+        Error::new(ErrorCode::ArgumentInvalid, cause)
+    }
+
+    /// 400004 for the value of a field.
+    pub(crate) fn field(name: &str, problem: impl std::fmt::Display) -> Error {
+        Error::invalid(format!("invalid {name}: {problem}"))
+    }
+
+    /// 401002, with one message for all causes, so that clients cannot probe for scopes and ids.
+    pub fn unauthorized(cause: impl std::fmt::Display) -> Error {
+        Error::new(ErrorCode::IotHubUnauthorizedAccess, cause.to_string())
+            .shown_as("the credentials were not accepted")
+    }
+
+    /// 401002 for a policy that lacks a permission.
+    pub(crate) fn not_permitted(cause: &str) -> Error {
+        Error::new(ErrorCode::IotHubUnauthorizedAccess, cause)
+    }
+
+    pub(crate) fn not_found(what: &str, id: &str) -> Error {
+        let cause = format!("there is no {what} {id:?}");
+        Error::new(ErrorCode::EnrollmentNotFound, cause)
+    }
+
+    pub(crate) fn changed(what: &str, id: &str) -> Error {
+        let cause = format!("the {what} {id:?} has changed since it was read");
+        Error::new(ErrorCode::PreconditionFailed, cause)
+    }
+
+    pub(crate) fn unavailable(cause: &str) -> Error {
+        Error::new(ErrorCode::ServiceUnavailable, cause)
+    }
+
+    pub(crate) fn shown_as(mut self, message: &str) -> Error {
+        self.public = Some(message.to_owned());
+        self
+    }
+
+    /// The service's error code.
+    pub fn code(&self) -> ErrorCode {
+        self.code
+    }
+
+    /// The text for the client.
+    pub fn message(&self) -> &str {
+        self.public.as_deref().unwrap_or(&self.cause)
+    }
+
+    /// Whether the same request may succeed later.
+    pub fn is_transient(&self) -> bool {
+        self.code.is_transient()
+    }
+
+    /// Whether a concurrent write came first, so that the caller reads again.
+    pub(crate) fn is_conflict(&self) -> bool {
+        matches!(
+            self.code,
+            ErrorCode::PreconditionFailed
+                | ErrorCode::DeviceAlreadyExists
+                | ErrorCode::ModuleAlreadyExistsOnDevice
+                | ErrorCode::DeviceNotFound
+                | ErrorCode::ModuleNotFound
+        )
+    }
+
+    /// The error body for a device. `tracking_id` ties it to the log line.
+    pub(crate) fn body(&self, tracking_id: &str, now: roost_model::Timestamp) -> String {
+        let body = serde_json::json!({
+            "errorCode": self.code.number(),
+            "trackingId": tracking_id,
+            "message": self.message(),
+            "timestampUtc": now.to_iso(),
+        });
+        body.to_string()
+    }
+}
+
+impl From<HubError> for Error {
+    fn from(error: HubError) -> Error {
+        Error::new(error.code(), error.to_string())
+    }
+}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Error {
+        Error::new(refusal.code(), refusal.to_string())
+    }
+}
+
+impl From<CodecError> for Error {
+    fn from(error: CodecError) -> Error {
+        let cause = format!("a stored row of provisioning cannot be read: {error}");
+        Error::new(ErrorCode::ServerError, cause)
+    }
+}

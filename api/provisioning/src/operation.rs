@@ -1,0 +1,119 @@
+//! Runs the steps of a registration.
+//!
+//! ```text
+//!  Allocate ─► DisableOld ─► Create ─► Enable ─► DeleteOld ─► assigned
+//!  (webhook)   (new hub)       │         │       (new hub)
+//!      └───────────┴───────────┴─────────┴─► RollBack ─► failed
+//! ```
+//!
+//! The row names the next step. Any node may run it, and two may at once: a step is idempotent, and its result counts
+//! only if the row is unchanged (compare-and-swap). A node that is late cannot harm either. It changes an identity
+//! only with the entity tag that it read before it confirmed the row, and creates identities disabled.
+
+mod identity;
+mod resume;
+mod steps;
+
+use std::time::Duration;
+
+use roost_edge::Edge;
+use tokio::time::Instant;
+
+pub(crate) use self::identity::Placement;
+pub use self::resume::resume_registrations;
+use crate::catalog::Catalog;
+use crate::error::Error;
+use crate::id::Id;
+use crate::metrics;
+use crate::registration::{Progress, Registration};
+use crate::service::Service;
+use crate::store::{Row, Store};
+
+/// How long a node tries one operation. The partition's leader resumes it afterwards.
+const RUN_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+/// Runs the operation of a row in the background. False if this node runs it already, or runs as many as it may.
+pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
+    let service = Service::of(edge);
+    let Some(running) = service.claim(edge, &registration.id) else {
+        return false;
+    };
+    let (own, id, number) = (edge.clone(), registration.id.clone(), registration.number);
+    edge.runtime().spawn(async move {
+        Box::pin(run(&own, &id, number)).await;
+        drop(running);
+    });
+    true
+}
+
+/// Starts an operation that has stalled.
+pub(crate) fn resume_if_stalled(edge: &Edge, registration: &Registration) {
+    if registration.is_stalled(edge.now()) && start(edge, registration) {
+        metrics::resumed(edge);
+    }
+}
+
+async fn run(edge: &Edge, id: &Id, number: u64) {
+    let deadline = Instant::now() + RUN_TIMEOUT;
+    while Instant::now() < deadline {
+        match run_step(edge, id, number).await {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(error) => {
+                let (hub, id) = (edge.hub_label(), id.as_str());
+                tracing::debug!(hub, id, "a step of a registration is tried again: {error}");
+                if !error.is_transient() && !error.is_conflict() {
+                    return;
+                }
+                tokio::time::sleep(RETRY_BACKOFF).await;
+            }
+        }
+    }
+}
+
+/// Runs the step that the row names, and gives whether another one follows.
+async fn run_step(edge: &Edge, id: &Id, number: u64) -> Result<bool, Error> {
+    let row = Store(edge).registration(id).await?;
+    let Some(row) = row.filter(|row| row.value.number == number) else {
+        return Ok(false);
+    };
+    let Some(operation) = row.value.operation() else {
+        return Ok(false);
+    };
+    let catalog = Catalog::of(edge)?;
+    let placement = Placement {
+        own: edge,
+        settings: catalog.settings()?,
+        id,
+        row: Some(&row),
+        operation,
+    };
+    let next = steps::run(placement, &row.value).await?;
+    store(edge, Some(&row), &next).await?;
+    Ok(next.operation().is_some())
+}
+
+/// Replaces a row, and reports the end of its operation.
+pub(crate) async fn store(
+    edge: &Edge,
+    before: Option<&Row<Registration>>,
+    after: &Registration,
+) -> Result<(), Error> {
+    Store(edge)
+        .replace_registration(&after.id, before, Some(after))
+        .await?;
+    let (hub, id) = (edge.hub_label(), after.id.as_str());
+    match &after.progress {
+        Progress::Assigning(_) => return Ok(()),
+        Progress::Assigned { .. } => tracing::debug!(hub, id, "device registered"),
+        Progress::Failed(error) => {
+            tracing::warn!(hub, id, code = %error.code(), "registration failed: {error}")
+        }
+        Progress::Disabled => {
+            tracing::info!(hub, id, "registration refused: the enrollment is disabled")
+        }
+    }
+    metrics::finished(edge, after.progress.name());
+    Ok(())
+}

@@ -1,0 +1,304 @@
+//! The reads and fenced writes of identities that the steps are made of.
+
+use roost_actors::client::{BulkOperation, IdentityDraft, PutMode, TwinDraft};
+use roost_edge::Edge;
+use roost_model::twin::{Object, ObjectRef, SectionChange, SectionJson, StoredSection};
+use roost_model::{
+    ErrorCode, Identity, IdentityRecord, Limits, Patch, Precondition, Status, TwinUpdate,
+};
+
+use crate::catalog::Catalog;
+use crate::error::Error;
+use crate::id::Id;
+use crate::registration::{Assignment, Operation, Placed, Registration, Substatus};
+use crate::settings::Settings;
+use crate::store::{Row, Store};
+
+/// The status reason of an identity that an operation has disabled.
+pub(super) const LEAVING: &str = "provisioning: moving to another hub";
+/// The start of the status reason of an identity that an operation has created and not yet enabled.
+const ARRIVING: &str = "provisioning: not yet assigned by operation ";
+
+/// An operation, with the row that fences its writes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Placement<'a> {
+    pub(crate) own: &'a Edge,
+    pub(crate) settings: &'a Settings,
+    pub(crate) id: &'a Id,
+    pub(crate) row: Option<&'a Row<Registration>>,
+    pub(crate) operation: &'a Operation,
+}
+
+pub(super) fn arriving(number: u64) -> String {
+    format!("{ARRIVING}{number:016x}")
+}
+
+pub(super) fn is_arriving(record: &IdentityRecord) -> bool {
+    let reason = record.status_reason.as_deref();
+    !record.is_enabled() && reason.is_some_and(|reason| reason.starts_with(ARRIVING))
+}
+
+impl Placement<'_> {
+    pub(super) fn target(&self) -> Result<Edge, Error> {
+        self.settings.open(self.own, &self.operation.target)
+    }
+
+    fn current(&self) -> Option<&Assignment> {
+        self.row?.value.assignment.as_ref()
+    }
+
+    /// The assignment that the device leaves. One in a hub that is deleted or unlinked is forgotten.
+    pub(super) fn former(&self) -> Option<&Assignment> {
+        let is_left = |one: &&Assignment| {
+            one.hub != self.operation.target && self.settings.has_hub(self.own, &one.hub)
+        };
+        self.current().filter(is_left)
+    }
+
+    /// The identity of the former assignment, with its hub.
+    pub(super) async fn old_identity(&self) -> Result<Option<(Edge, IdentityRecord)>, Error> {
+        let Some(former) = self.former() else {
+            return Ok(None);
+        };
+        let hub = self.settings.open(self.own, &former.hub)?;
+        let record = read(&hub, &Identity::device(former.device.clone())).await?;
+        let record = record.filter(|record| record.generation == former.generation);
+        Ok(record.map(|record| (hub, record)))
+    }
+
+    /// The identity with the device's id in a hub.
+    pub(super) async fn read(&self, hub: &Edge) -> Result<Option<IdentityRecord>, Error> {
+        read(hub, &Identity::device(self.operation.device.clone())).await
+    }
+
+    /// Creates the identity with its twin in one entry; disabled if it has a `mark`.
+    pub(super) async fn create(
+        &self,
+        hub: &Edge,
+        twin: TwinUpdate,
+        mark: Option<String>,
+        was_edge: bool,
+    ) -> Result<IdentityRecord, Error> {
+        let Operation { device, proof, .. } = self.operation;
+        let authentication = proof.authentication(device, &Catalog::of(hub)?.trust, hub.now());
+        let draft = IdentityDraft {
+            status: if mark.is_some() {
+                Status::Disabled
+            } else {
+                Status::Enabled
+            },
+            status_reason: mark,
+            authentication: Some(authentication.clone()),
+            iot_edge: self.operation.iot_edge || was_edge,
+            ..IdentityDraft::new(Identity::device(device.clone()))
+        };
+        write(hub, vec![put(draft, None, Some(twin))]).await?;
+        let created = self.read(hub).await?;
+        let created = created.filter(|record| record.authentication == authentication);
+        created.ok_or_else(|| Error::changed("identity", device.as_str()))
+    }
+
+    /// Gives an existing identity the device's credential. It keeps its parent, modules and status, and its twin unless
+    /// one is given. Also tells whether anything was written.
+    pub(super) async fn adopt(
+        &self,
+        hub: &Edge,
+        record: &IdentityRecord,
+        twin: Option<TwinUpdate>,
+    ) -> Result<(Placed, bool), Error> {
+        let Operation { device, proof, .. } = self.operation;
+        let (catalog, now) = (Catalog::of(hub)?, hub.now());
+        let mut placed = Placed {
+            generation: record.generation,
+            substatus: Substatus::Initial,
+        };
+        if self.current() == Some(&self.assignment(placed)) {
+            placed.substatus = Substatus::SameHub;
+        } else if !self.settings.overwrite
+            && !proof.opens(device, &record.authentication, &catalog.trust, now)
+        {
+            let cause = format!(
+                "the hub {} has a device {device} with another credential: delete it, or set provisioning's `overwrite`",
+                hub.hub()
+            );
+            return Err(Error::new(ErrorCode::GenericConflict, cause));
+        }
+        let before = draft_of(record);
+        let mut draft = IdentityDraft {
+            authentication: Some(proof.authentication(device, &catalog.trust, now)),
+            iot_edge: record.iot_edge || self.operation.iot_edge,
+            ..before.clone()
+        };
+        if record.status_reason.as_deref() == Some(LEAVING) {
+            (draft.status, draft.status_reason) = (Status::Enabled, None);
+        }
+        if draft == before && twin.is_none() {
+            return Ok((placed, false));
+        }
+        self.write_fenced(hub, vec![put(draft, Some(record), twin)])
+            .await?;
+        Ok((placed, true))
+    }
+
+    pub(super) async fn set_status(
+        &self,
+        hub: &Edge,
+        record: &IdentityRecord,
+        status: Status,
+        status_reason: Option<String>,
+    ) -> Result<(), Error> {
+        let draft = IdentityDraft {
+            status,
+            status_reason,
+            ..draft_of(record)
+        };
+        self.write_fenced(hub, vec![put(draft, Some(record), None)])
+            .await
+    }
+
+    pub(super) async fn delete(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
+        let delete = BulkOperation::Delete {
+            identity: record.identity.clone(),
+            precondition: Precondition::Matches(record.etag),
+        };
+        self.write_fenced(hub, vec![delete]).await
+    }
+
+    /// Copies the modules of `old` with their credentials and twins.
+    pub(super) async fn copy_modules(
+        &self,
+        from: &Edge,
+        old: &Identity,
+        to: &Edge,
+    ) -> Result<(), Error> {
+        let device = &self.operation.device;
+        let present = to
+            .client()
+            .modules(&Identity::device(device.clone()))
+            .await?;
+        let mut puts = Vec::new();
+        for module in from.client().modules(old).await? {
+            let twin = copy_of_twin(from, &module.record.identity, to).await?;
+            let mut draft = draft_of(&module.record);
+            draft.identity.device = device.clone();
+            let mut records = present.iter().map(|view| &view.record);
+            let existing = records.find(|record| record.identity == draft.identity);
+            puts.push(put(draft, existing, Some(twin)));
+        }
+        if puts.is_empty() {
+            return Ok(());
+        }
+        self.write_fenced(to, puts).await
+    }
+
+    /// Confirms the row, then writes. The operations carry entity tags that were read before the confirmation, so they
+    /// fail if another node has run this step or a later one since.
+    async fn write_fenced(&self, hub: &Edge, operations: Vec<BulkOperation>) -> Result<(), Error> {
+        let row = Store(self.own).registration(self.id).await?;
+        if row.map(|row| row.etag) != self.row.map(|row| row.etag) {
+            return Err(Error::changed("registration", self.id.as_str()));
+        }
+        write(hub, operations).await
+    }
+}
+
+async fn read(hub: &Edge, identity: &Identity) -> Result<Option<IdentityRecord>, Error> {
+    match hub.client().identity(identity).await {
+        Ok(view) => Ok(Some(view.record)),
+        Err(error) if error.code() == ErrorCode::DeviceNotFound => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn write(hub: &Edge, operations: Vec<BulkOperation>) -> Result<(), Error> {
+    let errors = hub.client().import(operations).await;
+    errors
+        .into_iter()
+        .flatten()
+        .next()
+        .map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// An update of exactly this version of an identity, or a creation.
+fn put(
+    draft: IdentityDraft,
+    existing: Option<&IdentityRecord>,
+    twin: Option<TwinUpdate>,
+) -> BulkOperation {
+    let twin = twin
+        .filter(|update| !update.is_empty())
+        .map(|update| TwinDraft {
+            precondition: Precondition::None,
+            update,
+        });
+    BulkOperation::Put {
+        draft: Box::new(draft),
+        mode: existing.map_or(PutMode::Create, |_| PutMode::Update),
+        precondition: existing.map_or(Precondition::None, |record| {
+            Precondition::Matches(record.etag)
+        }),
+        twin: twin.map(Box::new),
+    }
+}
+
+/// The draft that changes nothing.
+fn draft_of(record: &IdentityRecord) -> IdentityDraft {
+    IdentityDraft {
+        identity: record.identity.clone(),
+        status: record.status,
+        status_reason: record.status_reason.clone(),
+        authentication: Some(record.authentication.clone()),
+        iot_edge: record.iot_edge,
+        device_scope: record.device_scope.clone(),
+        parent_scopes: record.parent_scopes.clone(),
+        managed_by: record.managed_by.clone(),
+    }
+}
+
+/// The update that reproduces a twin in another hub, with its versions and times.
+pub(super) async fn copy_of_twin(
+    from: &Edge,
+    identity: &Identity,
+    to: &Edge,
+) -> Result<TwinUpdate, Error> {
+    let twin = from.client().twin(identity).await?.twin;
+    let (view, limits) = (twin.view(), to.limits());
+    let invalid = |problem: String| {
+        Error::invalid(format!(
+            "the twin of {identity} does not fit the hub {}: {problem}",
+            to.hub()
+        ))
+    };
+    let tags =
+        Patch::new(Object::from(view.tags), &limits).map_err(|error| invalid(error.to_string()))?;
+    Ok(TwinUpdate {
+        tags: Some(SectionChange::Replace(tags)),
+        desired: Some(
+            restored(view.desired, view.desired_version, true, &limits).map_err(invalid)?,
+        ),
+        reported: Some(
+            restored(view.reported, view.reported_version, false, &limits).map_err(invalid)?,
+        ),
+    })
+}
+
+fn restored(
+    object: ObjectRef<'_>,
+    version: u64,
+    is_desired: bool,
+    limits: &Limits,
+) -> Result<SectionChange, String> {
+    let section = SectionJson {
+        object,
+        version,
+        metadata: true,
+    };
+    let exported = serde_json::to_value(section).and_then(serde_json::from_value::<Object>);
+    let exported = exported.map_err(|error| error.to_string())?;
+    let change = match StoredSection::read(exported, is_desired, limits) {
+        Ok(Some(section)) => Ok(SectionChange::Restore(section)),
+        Ok(None) => Patch::new(Object::from(object), limits).map(SectionChange::Replace),
+        Err(violation) => Err(violation),
+    };
+    change.map_err(|violation| violation.to_string())
+}

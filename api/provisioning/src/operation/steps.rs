@@ -1,0 +1,263 @@
+//! The steps of an operation. Each gives the row that follows it.
+
+use roost_model::Status;
+
+use super::identity::{LEAVING, Placement, arriving, copy_of_twin, is_arriving};
+use crate::error::Error;
+use crate::registration::{Assignment, Operation, Placed, Progress, Registration, Step, Substatus};
+use crate::service::Service;
+use crate::webhook::WebhookCall;
+
+/// What a step leads to.
+enum Next {
+    Step(Step),
+    Allocated(Box<Operation>),
+    Assigned(Placed),
+    Failed(Error),
+}
+
+/// Runs the step of `row`. An error means that it is to be tried again.
+pub(super) async fn run(
+    placement: Placement<'_>,
+    row: &Registration,
+) -> Result<Registration, Error> {
+    let operation = placement.operation;
+    let done = match &operation.step {
+        Step::Allocate(call) => Box::pin(allocate(placement, call)).await,
+        Step::DisableOld => Box::pin(disable_old(placement)).await,
+        Step::Create => Box::pin(create(placement, row.number)).await,
+        Step::Enable {
+            placed,
+            status,
+            reason,
+        } => Box::pin(enable(placement, *placed, *status, reason.clone())).await,
+        Step::DeleteOld(placed) => Box::pin(delete_old(placement))
+            .await
+            .map(|()| Next::Assigned(*placed)),
+        Step::RollBack(cause) => {
+            let undone = Box::pin(roll_back(placement, row.number)).await;
+            undone.map(|()| Next::Failed(cause.clone()))
+        }
+    };
+    let next = match (done, &operation.step) {
+        (Ok(next), _) => next,
+        (Err(error), _) if error.is_transient() || error.is_conflict() => return Err(error),
+        (Err(error), Step::Allocate(_)) => Next::Failed(error),
+        // The old identity is disabled, and stays so.
+        (Err(_), Step::DeleteOld(placed)) => Next::Assigned(*placed),
+        (Err(_), Step::RollBack(cause)) => Next::Failed(cause.clone()),
+        (Err(error), _) => Next::Step(Step::RollBack(error)),
+    };
+    let now = placement.own.now();
+    Ok(match next {
+        Next::Step(step) => {
+            let operation = Operation {
+                step,
+                ..operation.clone()
+            };
+            row.advanced(Progress::Assigning(Box::new(operation)), now)
+        }
+        Next::Allocated(operation) => row.advanced(Progress::Assigning(operation), now),
+        Next::Failed(error) => row.advanced(Progress::Failed(error), now),
+        Next::Assigned(placed) => {
+            let progress = Progress::Assigned {
+                substatus: placed.substatus,
+                payload: operation.payload.clone(),
+            };
+            Registration {
+                assignment: Some(placement.assignment(placed)),
+                ..row.advanced(progress, now)
+            }
+        }
+    })
+}
+
+async fn allocate(placement: Placement<'_>, call: &WebhookCall) -> Result<Next, Error> {
+    let service = Service::of(placement.own);
+    let allocation = call
+        .make(placement.own, placement.settings, service.webhook())
+        .await?;
+    let mut operation = placement.operation.clone();
+    operation.target = allocation.hub;
+    operation.payload = allocation.payload;
+    if let Some(twin) = allocation.twin {
+        operation.twin = twin;
+    }
+    let step = Placement {
+        operation: &operation,
+        ..placement
+    }
+    .first_step();
+    Ok(Next::Allocated(Box::new(Operation { step, ..operation })))
+}
+
+async fn disable_old(placement: Placement<'_>) -> Result<Next, Error> {
+    // A link that has ended must not cost the device its connection.
+    placement.target()?;
+    if let Some((hub, old)) = placement.old_identity().await?
+        && old.is_enabled()
+    {
+        let reason = Some(LEAVING.to_owned());
+        placement
+            .set_status(&hub, &old, Status::Disabled, reason)
+            .await?;
+    }
+    Ok(Next::Step(Step::Create))
+}
+
+async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
+    let target = placement.target()?;
+    let old = placement.old_identity().await?;
+    let source = old.as_ref().filter(|_| placement.operation.migrates_data);
+    let moved = old.as_ref().map(|_| match source {
+        Some(_) => Substatus::Migrated,
+        None => Substatus::Reset,
+    });
+    let mut existing = placement.read(&target).await?;
+    let mark = arriving(number);
+    if let Some(leftover) =
+        existing.take_if(|one| is_arriving(one) && one.status_reason.as_ref() != Some(&mark))
+    {
+        placement.delete(&target, &leftover).await?;
+    }
+    let copy = match source {
+        Some((hub, old)) => Some(copy_of_twin(hub, &old.identity, &target).await?),
+        None => None,
+    };
+    let record = match existing {
+        Some(record) if is_arriving(&record) => record,
+        Some(record) => {
+            let (placed, _) = placement.adopt(&target, &record, copy).await?;
+            if let Some((hub, old)) = source {
+                placement.copy_modules(hub, &old.identity, &target).await?;
+            }
+            let substatus = moved.unwrap_or(placed.substatus);
+            return Ok(after_enabling(
+                placement,
+                Placed {
+                    substatus,
+                    ..placed
+                },
+            ));
+        }
+        None => {
+            let was_edge = source.is_some_and(|(_, old)| old.iot_edge);
+            let twin = copy.unwrap_or_else(|| placement.operation.twin.update());
+            placement
+                .create(&target, twin, Some(mark), was_edge)
+                .await?
+        }
+    };
+    if let Some((hub, old)) = source {
+        placement.copy_modules(hub, &old.identity, &target).await?;
+    }
+    // An identity that somebody else has disabled stays disabled in its new hub.
+    let disabled =
+        old.filter(|(_, old)| !old.is_enabled() && old.status_reason.as_deref() != Some(LEAVING));
+    let (status, reason) = match disabled {
+        Some((_, old)) => (Status::Disabled, old.status_reason),
+        None => (Status::Enabled, None),
+    };
+    let placed = Placed {
+        generation: record.generation,
+        substatus: moved.unwrap_or(Substatus::Initial),
+    };
+    Ok(Next::Step(Step::Enable {
+        placed,
+        status,
+        reason,
+    }))
+}
+
+async fn enable(
+    placement: Placement<'_>,
+    placed: Placed,
+    status: Status,
+    reason: Option<String>,
+) -> Result<Next, Error> {
+    let target = placement.target()?;
+    let record = placement.read(&target).await?;
+    let Some(record) = record.filter(|record| record.generation == placed.generation) else {
+        return Ok(Next::Step(Step::Create));
+    };
+    if is_arriving(&record) {
+        placement
+            .set_status(&target, &record, status, reason)
+            .await?;
+    }
+    Ok(after_enabling(placement, placed))
+}
+
+fn after_enabling(placement: Placement<'_>, placed: Placed) -> Next {
+    match placement.former() {
+        Some(_) => Next::Step(Step::DeleteOld(placed)),
+        None => Next::Assigned(placed),
+    }
+}
+
+async fn delete_old(placement: Placement<'_>) -> Result<(), Error> {
+    match placement.old_identity().await? {
+        Some((hub, old)) => placement.delete(&hub, &old).await,
+        None => Ok(()),
+    }
+}
+
+async fn roll_back(placement: Placement<'_>, number: u64) -> Result<(), Error> {
+    if let Ok(target) = placement.target()
+        && let Some(new) = placement.read(&target).await?
+        && new.status_reason == Some(arriving(number))
+    {
+        placement.delete(&target, &new).await?;
+    }
+    if let Some((hub, old)) = placement.old_identity().await?
+        && old.status_reason.as_deref() == Some(LEAVING)
+    {
+        placement
+            .set_status(&hub, &old, Status::Enabled, None)
+            .await?;
+    }
+    Ok(())
+}
+
+impl Placement<'_> {
+    /// The step that follows the choice of the hub.
+    pub(crate) fn first_step(&self) -> Step {
+        match self.former() {
+            Some(_) => Step::DisableOld,
+            None => Step::Create,
+        }
+    }
+
+    pub(crate) fn assignment(&self, placed: Placed) -> Assignment {
+        Assignment {
+            hub: self.operation.target.clone(),
+            device: self.operation.device.clone(),
+            generation: placed.generation,
+        }
+    }
+
+    /// Does all in one write, where no second identity can come of it: the identity is there already, or there is no
+    /// other hub. Gives the identity and whether it was written; none if the operation needs its steps.
+    pub(crate) async fn place_at_once(&self) -> Result<Option<(Placed, bool)>, Error> {
+        if self.former().is_some() {
+            return Ok(None);
+        }
+        let target = self.target()?;
+        match self.read(&target).await? {
+            Some(record) if !is_arriving(&record) => {
+                self.adopt(&target, &record, None).await.map(Some)
+            }
+            None if self.settings.links.is_empty() => {
+                let record = self
+                    .create(&target, self.operation.twin.update(), None, false)
+                    .await?;
+                let placed = Placed {
+                    generation: record.generation,
+                    substatus: Substatus::Initial,
+                };
+                Ok(Some((placed, true)))
+            }
+            _ => Ok(None),
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The answer to a device's request to register, and to its poll.
+
+use roost_admin::provisioning::{RegistrationOperation, RegistrationState};
+
+/// The state of an operation.
+#[derive(Debug, Clone)]
+pub struct Reply(RegistrationOperation);
+
+impl Reply {
+    pub(crate) fn new(number: u64, state: RegistrationState) -> Reply {
+        Reply(RegistrationOperation {
+            operation_id: format!("{number:016x}"),
+            status: state.status.clone(),
+            registration_state: state,
+        })
+    }
+
+    /// 202 while the device is to poll, else 200.
+    pub fn status(&self) -> u16 {
+        if self.0.status == "assigning" {
+            202
+        } else {
+            200
+        }
+    }
+
+    pub fn document(&self) -> &RegistrationOperation {
+        &self.0
+    }
+
+    /// The document as JSON without blanks: Tasmota searches its text.
+    pub fn body(&self) -> String {
+        // Strings, numbers and JSON values always serialize.
+        serde_json::to_string(&self.0).unwrap_or_default()
+    }
+}
+
+/// The number in an operation id.
+pub(crate) fn operation_number(id: &str) -> Option<u64> {
+    u64::from_str_radix(id, 16).ok()
+}

@@ -1,0 +1,77 @@
+//! The state of provisioning at one node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roost_edge::Edge;
+use roost_model::UnitId;
+
+use crate::id::Id;
+use crate::webhook::Webhook;
+
+/// Operations of one hub that a node runs at a time. Further ones wait in their rows until they are resumed.
+const MAX_RUNNING: usize = 512;
+
+#[derive(Debug, Default)]
+pub(crate) struct Service {
+    webhook: Option<Arc<dyn Webhook>>,
+    /// The ids of the operations that run here, by hub.
+    running: Mutex<BTreeMap<UnitId, BTreeSet<String>>>,
+}
+
+/// An operation's place among the running ones, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Running {
+    service: Arc<Service>,
+    hub: UnitId,
+    key: String,
+}
+
+/// Gives a node's edge the state of provisioning, with the client for webhooks. Call it before the edge is cloned.
+#[must_use]
+pub fn with_webhook(edge: Edge, webhook: Arc<dyn Webhook>) -> Edge {
+    let service = Service {
+        webhook: Some(webhook),
+        ..Service::default()
+    };
+    edge.with_extension(Arc::new(service))
+        .with_extension(Arc::new(crate::catalog::Cache::default()))
+}
+
+impl Service {
+    /// An edge without [`with_webhook`] registers devices too, but calls no webhooks.
+    pub(crate) fn of(edge: &Edge) -> Arc<Service> {
+        edge.extension().unwrap_or_default()
+    }
+
+    pub(crate) fn webhook(&self) -> Option<&dyn Webhook> {
+        self.webhook.as_deref()
+    }
+
+    /// None if the operation runs here already, or there is no room for it.
+    pub(crate) fn claim(self: Arc<Self>, edge: &Edge, id: &Id) -> Option<Running> {
+        let (hub, key) = (edge.unit().id(), id.key());
+        let mut running = self.running.lock();
+        let of_hub = running.entry(hub).or_default();
+        let is_claimed = of_hub.len() < MAX_RUNNING && of_hub.insert(key.clone());
+        drop(running);
+        is_claimed.then(|| Running {
+            service: self,
+            hub,
+            key,
+        })
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let mut running = self.service.running.lock();
+        if let Some(of_hub) = running.get_mut(&self.hub) {
+            of_hub.remove(&self.key);
+            if of_hub.is_empty() {
+                running.remove(&self.hub);
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! A hub's provisioning settings: its id scope and its links to other hubs.
+
+use bincode::{Decode, Encode};
+use roost_edge::Edge;
+use roost_model::document::{Document, DocumentKind, InvalidDocument};
+use roost_model::{ErrorCode, KeyFingerprint, Permissions, Timestamp};
+
+use crate::error::Error;
+use crate::id::check_scope;
+
+/// The permissions that a link needs at the other hub.
+const LINK_PERMISSIONS: Permissions =
+    Permissions::REGISTRY_WRITE.union(Permissions::SERVICE_CONNECT);
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Settings {
+    pub(crate) scope: String,
+    /// When the scope was set. Of two hubs with one scope, such as a hub and its restored copy, the earlier has it.
+    pub(crate) scope_since: Timestamp,
+    pub(crate) overwrite: bool,
+    pub(crate) links: Vec<Link>,
+}
+
+/// The right to create identities in another hub of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Link {
+    pub(crate) hub: String,
+    pub(crate) policy: String,
+    pub(crate) key: KeyFingerprint,
+}
+
+/// A hub to which devices are assigned.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum HubRef {
+    /// The provisioning hub itself, under whatever name it has or is restored with.
+    Own,
+    Linked(String),
+}
+
+impl Document for Settings {
+    const KIND: DocumentKind = DocumentKind::ProvisioningSettings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        check_scope(&self.scope).map_err(|error| InvalidDocument::Content(error.to_string()))
+    }
+}
+
+impl Settings {
+    /// The hub that a name or alias stands for, if it is the own or a linked one.
+    pub(crate) fn find_hub(&self, own: &Edge, name: &str) -> Option<HubRef> {
+        if own.is_hub(name) {
+            return Some(HubRef::Own);
+        }
+        let named = own.named(name).ok();
+        let link = self.links.iter().find(|link| {
+            link.hub.eq_ignore_ascii_case(name)
+                || named.as_ref().is_some_and(|edge| edge.is_hub(&link.hub))
+        });
+        link.map(|link| HubRef::Linked(link.hub.clone()))
+    }
+
+    /// The own hub and all linked ones.
+    pub(crate) fn hubs(&self) -> Vec<HubRef> {
+        let linked = self
+            .links
+            .iter()
+            .map(|link| HubRef::Linked(link.hub.clone()));
+        std::iter::once(HubRef::Own).chain(linked).collect()
+    }
+
+    /// Whether a hub is still linked, and exists.
+    pub(crate) fn has_hub(&self, own: &Edge, hub: &HubRef) -> bool {
+        let HubRef::Linked(name) = hub else {
+            return true;
+        };
+        let is_deleted = |code| code == ErrorCode::IotHubNotFound;
+        self.links.iter().any(|link| link.hub == *name)
+            && !own
+                .named(name)
+                .is_err_and(|refusal| is_deleted(refusal.code()))
+    }
+
+    /// The edge of a hub; 400208 if it is not linked, and as [`Link::open`].
+    pub(crate) fn open(&self, own: &Edge, hub: &HubRef) -> Result<Edge, Error> {
+        let HubRef::Linked(name) = hub else {
+            return Ok(own.clone());
+        };
+        let link = self.links.iter().find(|link| link.hub == *name);
+        let unlinked = || {
+            Error::new(
+                ErrorCode::CustomAllocationIotHubNotSpecified,
+                format!("the hub {name} is not linked"),
+            )
+        };
+        link.ok_or_else(unlinked)?.open(own)
+    }
+}
+
+impl Link {
+    /// The edge of the other hub; 400209 once its policy lacks the key or a permission.
+    pub(crate) fn open(&self, own: &Edge) -> Result<Edge, Error> {
+        let is_valid = |edge: &Edge| {
+            edge.client().policy(&self.policy).is_some_and(|policy| {
+                policy.permissions.contains(LINK_PERMISSIONS)
+                    && policy
+                        .keys()
+                        .iter()
+                        .any(|key| key.fingerprint() == self.key)
+            })
+        };
+        match own.named(&self.hub) {
+            Ok(edge) if is_valid(&edge) => Ok(edge),
+            Err(refusal) if refusal.is_transient() => Err(refusal.into()),
+            _ => Err(Error::new(
+                ErrorCode::CustomAllocationUnauthorizedAccess,
+                format!(
+                    "the link to the hub {} has ended: its policy {} must have the link's key, RegistryWrite and ServiceConnect",
+                    self.hub, self.policy
+                ),
+            )),
+        }
+    }
+}
+
+impl HubRef {
+    /// The host that a device connects to.
+    pub(crate) fn name(&self, own: &Edge) -> String {
+        match self {
+            HubRef::Own => own.hub().to_string(),
+            HubRef::Linked(name) => name.clone(),
+        }
+    }
+}

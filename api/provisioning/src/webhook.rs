@@ -1,0 +1,207 @@
+//! Custom allocation: a webhook chooses the hub.
+//!
+//! Source: DPS documentation, "Understand custom allocation policies".
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bincode::{Decode, Encode};
+use futures::future::BoxFuture;
+use roost_actors::sink::Confinement;
+use roost_admin::provisioning as api;
+use roost_edge::Edge;
+use roost_model::ErrorCode;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::attest::{Attested, Proof};
+use crate::enrollment::{Detail, EnrollmentKind, InitialTwin};
+use crate::error::Error;
+use crate::id::{Id, shortened};
+use crate::metrics;
+use crate::registration::Assignment;
+use crate::settings::{HubRef, Settings};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const TRIES: usize = 2;
+/// Room for a whole twin and a payload.
+const MAX_ANSWER_BYTES: usize = 128 * 1024;
+
+/// The HTTP client for webhooks.
+pub trait Webhook: Debug + Send + Sync {
+    /// Posts JSON, and gives the body of a successful answer of at most `max_bytes`. The error is a cause for the log,
+    /// without the URL. `confinement` keeps a hub other than the first away from the nodes.
+    fn post<'a>(
+        &'a self,
+        url: &'a str,
+        body: &'a str,
+        max_bytes: usize,
+        confinement: Option<Confinement>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, String>>;
+}
+
+/// A call that any node can make.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct WebhookCall {
+    url: String,
+    body: String,
+    /// The hubs that the answer may name.
+    hubs: Vec<HubRef>,
+}
+
+/// A checked answer.
+#[derive(Debug)]
+pub(crate) struct Allocation {
+    pub(crate) hub: HubRef,
+    pub(crate) twin: Option<InitialTwin>,
+    pub(crate) payload: Option<String>,
+}
+
+/// Azure's samples write these fields in C# and in JavaScript, with either first letter.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Answer {
+    #[serde(alias = "IotHubHostName")]
+    iot_hub_host_name: Option<String>,
+    #[serde(alias = "InitialTwin")]
+    initial_twin: Option<api::InitialTwin>,
+    #[serde(alias = "Payload")]
+    payload: Option<Value>,
+}
+
+impl WebhookCall {
+    /// The call for a registration, if the enrollment has a webhook.
+    pub(crate) fn new(
+        own: &Edge,
+        id: &Id,
+        attested: &Attested,
+        current: Option<&Assignment>,
+        hubs: &[HubRef],
+        payload: Option<&Value>,
+    ) -> Option<WebhookCall> {
+        let enrollment = &attested.enrollment;
+        let url = enrollment.webhook.as_ref()?.url.clone();
+        let mut context = json!({"registrationId": id.as_str()});
+        if let Some(current) = current {
+            context["currentIotHubHostName"] = current.hub.name(own).into();
+            context["currentDeviceId"] = current.device.as_str().into();
+        }
+        match &attested.proof {
+            Proof::Key { .. } => context["symmetricKey"] = json!({}),
+            Proof::Certificate { chain, .. } => {
+                context["x509"] = json!({"clientCertificate": STANDARD.encode(chain.leaf())});
+            }
+        }
+        if let Some(payload) = payload {
+            context["payload"] = payload.clone();
+        }
+        let names: Vec<String> = hubs.iter().map(|hub| hub.name(own)).collect();
+        let field = match enrollment.kind {
+            EnrollmentKind::Individual => "individualEnrollment",
+            EnrollmentKind::Group => "enrollmentGroup",
+        };
+        let shown = enrollment.show(Detail {
+            credentials: false,
+            twin: true,
+            whole_url: false,
+        });
+        let body = json!({field: shown, "linkedHubs": names, "deviceRuntimeContext": context});
+        Some(WebhookCall {
+            url,
+            body: body.to_string(),
+            hubs: hubs.to_vec(),
+        })
+    }
+
+    /// Makes the call; 400207 for a failure of any kind.
+    pub(crate) async fn make(
+        &self,
+        own: &Edge,
+        settings: &Settings,
+        client: Option<&dyn Webhook>,
+    ) -> Result<Allocation, Error> {
+        let allocation = match client {
+            Some(client) => self.post(own, client).await,
+            None => Err("this node calls no webhooks".to_owned()),
+        };
+        let allocation = allocation.and_then(|body| self.read(own, settings, &body));
+        metrics::webhook_called(own, allocation.is_ok());
+        allocation.map_err(|cause| {
+            const MESSAGE: &str = "the allocation webhook failed";
+            Error::new(
+                ErrorCode::CustomAllocationFailed,
+                format!("{MESSAGE}: {cause}"),
+            )
+            .shown_as(MESSAGE)
+        })
+    }
+
+    async fn post(&self, own: &Edge, client: &dyn Webhook) -> Result<Vec<u8>, String> {
+        let mut cause = String::new();
+        for _ in 0..TRIES {
+            let posted = client.post(&self.url, &self.body, MAX_ANSWER_BYTES, confinement(own));
+            match tokio::time::timeout(CALL_TIMEOUT, posted).await {
+                Ok(Ok(body)) => return Ok(body),
+                Ok(Err(error)) => cause = error,
+                Err(_) => cause = format!("no answer within {} s", CALL_TIMEOUT.as_secs()),
+            }
+        }
+        Err(cause)
+    }
+
+    fn read(&self, own: &Edge, settings: &Settings, body: &[u8]) -> Result<Allocation, String> {
+        let text =
+            roost_model::text::decode(body).map_err(|error| format!("invalid answer: {error}"))?;
+        let answer: Answer =
+            serde_json::from_str(&text).map_err(|error| format!("invalid answer: {error}"))?;
+        let name = answer
+            .iot_hub_host_name
+            .ok_or("the answer lacks iotHubHostName")?;
+        let hub = settings
+            .find_hub(own, &name)
+            .filter(|hub| self.hubs.contains(hub));
+        let hub = hub.ok_or_else(|| {
+            format!(
+                "iotHubHostName is {:?}; it must be one of linkedHubs",
+                shortened(&name)
+            )
+        })?;
+        let twin = answer
+            .initial_twin
+            .map(|twin| InitialTwin::parse(twin, &own.limits()));
+        Ok(Allocation {
+            hub,
+            twin: twin.transpose().map_err(|error| error.to_string())?,
+            payload: answer.payload.map(|payload| payload.to_string()),
+        })
+    }
+}
+
+/// The URL may hold a secret.
+impl Debug for WebhookCall {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WebhookCall")
+            .field("hubs", &self.hubs)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The same rules as for the endpoints of the hub's routes.
+fn confinement(own: &Edge) -> Option<Confinement> {
+    if own.unit().id() == roost_cluster::FIRST_UNIT {
+        return None;
+    }
+    let meta = own.unit().cluster().meta().borrow().clone();
+    let nodes = meta.nodes.values().map(|node| node.address.clone());
+    let floating = meta
+        .addresses
+        .keys()
+        .map(|address| std::net::SocketAddr::new(*address, 0).to_string());
+    Some(Confinement {
+        nodes: nodes.chain(floating).collect(),
+        is_enforced: true,
+        ..Confinement::default()
+    })
+}
