@@ -11,6 +11,7 @@
 //! its result is a [`Done`]. Nothing waits in place: a partition without a leader takes the credit of the links that
 //! send there, and nothing from the others.
 
+mod admission;
 mod attach;
 mod cbs;
 mod commands;
@@ -22,6 +23,7 @@ mod finish;
 mod hub;
 mod management;
 mod proof;
+mod provisioning;
 mod reading;
 mod receiving;
 mod renewal;
@@ -105,6 +107,9 @@ pub(crate) struct Connection {
     /// The device of each link that waits for its session.
     pending_links: HashMap<LinkId, Identity>,
     devices: HashMap<Identity, Device>,
+    connect_queue: admission::ConnectQueue,
+    /// The device, if the connection is for provisioning.
+    registrant: Option<Box<provisioning::Registrant>>,
     /// Answers that wait for a link.
     orphans: Vec<(Service, ReplyTo, Bytes)>,
     work: FuturesUnordered<Work>,
@@ -155,6 +160,8 @@ impl Connection {
             replies: ReplyLinks::default(),
             pending_links: HashMap::new(),
             devices: HashMap::new(),
+            connect_queue: admission::ConnectQueue::default(),
+            registrant: None,
             orphans: Vec::new(),
             work: FuturesUnordered::new(),
             backlog: Backlog::default(),

@@ -48,7 +48,12 @@ pub(crate) fn device_link(refusal: &Refusal) -> AmqpError {
     error
 }
 
-fn condition_of(code: ErrorCode) -> Symbol {
+/// Whether the hub is busy, throttles or has no leader. Such refusals come by the thousand, so they are counted and not logged.
+pub(crate) fn is_overload(refusal: &Refusal) -> bool {
+    refusal.retry_after().is_some()
+}
+
+pub(crate) fn condition_of(code: ErrorCode) -> Symbol {
     match code {
         ErrorCode::DeviceNotFound | ErrorCode::ModuleNotFound | ErrorCode::PartitionNotFound => {
             condition::NOT_FOUND

@@ -1,5 +1,6 @@
 //! The verified credentials of a connection, all of one hub.
 
+mod audience;
 mod policy_tokens;
 mod renewals;
 
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use roost_edge::{Credential, Edge, Principal, Refusal};
 use roost_model::{CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp};
 
+pub(crate) use audience::on_behalf_of;
 pub(crate) use policy_tokens::PolicyToken;
 use policy_tokens::PolicyTokens;
 pub(crate) use renewals::Renewals;
@@ -274,11 +276,13 @@ impl Grants {
         if let Some(token) = self.policies.candidates(&resource).find(connects) {
             return (Credential::Sas(token.text.clone()), Some(Arc::clone(token)));
         }
+        (self.certificate(), None)
+    }
+
+    /// The certificates of the TLS handshake as a credential.
+    pub(crate) fn certificate(&self) -> Credential {
         let shown = self.certificates.clone();
-        (
-            shown.map_or(Credential::None, Credential::Certificate),
-            None,
-        )
+        shown.map_or(Credential::None, Credential::Certificate)
     }
 
     /// Finds a token that authorizes a service link to `resource`.

@@ -23,6 +23,8 @@ use service_queue::{QueueLink, ServiceQueue};
 const MESSAGES: u32 = 256;
 /// The same for requests. Their answers wait here until the client takes them, and are larger.
 const REQUESTS: u32 = 32;
+/// The same for a device that registers, which asks one thing after the other.
+const REGISTRATION_REQUESTS: u32 = 4;
 
 /// Bytes allowed for sections and properties beside the bodies.
 const SECTIONS: usize = 64 * 1024;
@@ -48,7 +50,7 @@ pub(crate) struct Link {
 /// The purpose of a link.
 #[derive(Debug)]
 pub(crate) enum Kind {
-    /// Requests to `$cbs` or `$management`.
+    /// Requests to `$cbs`, `$management` or provisioning.
     Requests(Service),
     /// Their answers; the client's address for them, if it has one.
     Replies(Service, Option<String>),
@@ -67,12 +69,15 @@ pub(crate) enum Kind {
 pub(crate) enum Service {
     Cbs,
     Management,
+    /// Provisioning.
+    Registration,
 }
 
 impl Kind {
     /// Deliveries of the client that the hub holds at most.
     pub(crate) fn window(&self) -> u32 {
         match self {
+            Kind::Requests(Service::Registration) => REGISTRATION_REQUESTS,
             Kind::Requests(_) => REQUESTS,
             Kind::Device(_, node, _) if node.spec().takes_requests => REQUESTS,
             _ => MESSAGES,
@@ -84,6 +89,7 @@ impl Kind {
     pub(crate) fn max_message_size(&self, role: Role, limits: &Limits) -> u64 {
         let bodies = match self {
             _ if role == Role::Receiver => MAX_CONFIGURABLE_MESSAGE_BYTES,
+            Kind::Requests(Service::Registration) => roost_provisioning::MAX_REQUEST_BYTES,
             // Sent before anything is proved.
             Kind::Requests(_) => return MAX_REQUEST,
             Kind::Device(_, node, _) => node.spec().max_body_bytes.map_or(0, |max| max(limits)),
@@ -108,6 +114,9 @@ impl Kind {
             Kind::Requests(Service::Cbs) | Kind::Replies(Service::Cbs, _) => "cbs",
             Kind::Requests(Service::Management) | Kind::Replies(Service::Management, _) => {
                 "management"
+            }
+            Kind::Requests(Service::Registration) | Kind::Replies(Service::Registration, _) => {
+                "provisioning"
             }
             Kind::Device(_, node, _) => node.spec().label,
             Kind::Commands(_) => "commands",

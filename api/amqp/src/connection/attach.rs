@@ -3,6 +3,7 @@
 use roost_actors::client::HubClient;
 use roost_edge::Refusal;
 use roost_model::ErrorCode;
+use roost_provisioning::DeviceAddress;
 
 use super::Connection;
 use crate::address::{Address, EventsNode, Ids};
@@ -27,6 +28,9 @@ impl Connection {
             return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
         }
         let text = address_of(&attaching).unwrap_or_default();
+        if self.registrant.is_some() || DeviceAddress::parse(text).is_some() {
+            return self.attach_registration(attaching);
+        }
         self.check_same_hub(address::host(text))?;
         let address = self.resolve_address(text, &attaching);
         let sends = attaching.role == Role::Sender;
@@ -100,7 +104,7 @@ impl Connection {
         self.grants.authorize_link(&self.edge, resource)
     }
 
-    fn attach_service(&mut self, attaching: Attaching, service: Service) {
+    pub(super) fn attach_service(&mut self, attaching: Attaching, service: Service) {
         let kind = if attaching.role == Role::Sender {
             Kind::Requests(service)
         } else {
@@ -178,7 +182,11 @@ impl Connection {
         let address = address_of(attaching).unwrap_or_default();
         let address: String = address.chars().take(260).collect();
         let code = refusal.code();
-        tracing::warn!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
+        if error::is_overload(refusal) {
+            tracing::debug!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
+        } else {
+            tracing::warn!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
+        }
         metrics::link_refused(code.name());
         let told = match Address::parse_with(&address, Ids::Plain) {
             Some(Address::Device(..)) => error::device_link(refusal),

@@ -13,10 +13,10 @@ use crate::backlog::Held;
 use crate::codec::Value;
 use crate::codec::message::{Body, Message};
 use crate::engine::Delivery;
-use crate::grants::{Bearer, Scope, Subject};
+use crate::grants::{Bearer, Scope, Subject, on_behalf_of};
 use crate::link::Service;
-use crate::metrics;
 use crate::request::{ReplyTo, property};
+use crate::{error, metrics};
 
 /// How long a token waits for its partition to have a leader. SDKs take every refusal for a wrong token, and
 /// do not try again; the most patient one waits for 120 s.
@@ -53,7 +53,10 @@ impl Connection {
             return Err(invalid("the operation must be put-token"));
         }
         let token = token_of(&message.body).ok_or_else(|| invalid("the body must be a token"))?;
-        let subject = Subject::of(&token)?;
+        let subject = match on_behalf_of(&token, property(message, "name").unwrap_or_default()) {
+            Some(child) => Subject::Device(child),
+            None => Subject::of(&token)?,
+        };
         self.bind_by_token(&token)?;
         self.check_room(&subject)?;
         Ok((subject, token))
@@ -142,7 +145,11 @@ impl Connection {
             Err(refusal) => {
                 let peer = &self.peer;
                 let code = refusal.code();
-                tracing::warn!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
+                if error::is_overload(refusal) {
+                    tracing::debug!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
+                } else {
+                    tracing::warn!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
+                }
                 (
                     i32::from(code.http_status()),
                     format!("{}: {refusal}", code.name()),

@@ -2,6 +2,7 @@
 
 use roost_actors::client::{HubClient, HubError, MessageDraft};
 use roost_edge::Refusal;
+use roost_model::throttle::OperationClass;
 
 use super::{Connection, Done};
 use crate::address::Ids;
@@ -16,6 +17,9 @@ impl Connection {
             Ok(read) => read,
             Err(refusal) => return self.outcome(link, id, Err(refusal)),
         };
+        if let Err(refusal) = self.edge.throttle(OperationClass::Message) {
+            return self.outcome(link, id, Err(refusal));
+        }
         let hub = self.edge.client().clone();
         self.start_work(async move {
             let enqueued = enqueue(&hub, addressed, draft).await;

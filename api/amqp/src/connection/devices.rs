@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use roost_edge::{CloseReason, ConnectRequest, Credential, Departure, Refusal, Session};
-use roost_model::{Channels, ConnectionEpoch, ErrorCode, Identity};
+use roost_edge::{
+    CloseReason, ConnectOptions, ConnectRequest, Credential, Departure, Refusal, Session,
+};
+use roost_model::{Channels, ConnectionEpoch, ErrorCode, Identity, PartitionId, partition_of};
 use tokio::sync::oneshot;
 
 use super::attach::address_of;
@@ -47,29 +49,50 @@ impl Connection {
             }
             return Ok(());
         }
-        let (shown, policy_token) = self.grants.credential(&self.edge, &identity);
-        if matches!(shown, Credential::None) {
-            // Refused before the registry is read, so that clients without credentials cannot probe for ids.
-            return Err(Refusal::new(
-                ErrorCode::IotHubUnauthorized,
-                "no token for this identity was put on $cbs, and no certificate shown",
-            ));
+        // Refused before the registry is read, so that clients without credentials cannot probe for ids.
+        if matches!(
+            self.grants.credential(&self.edge, &identity).0,
+            Credential::None
+        ) {
+            return Err(no_credential());
         }
         self.bind_by_address(address_of(&attaching).unwrap_or_default());
-        let model_id = model_id(&attaching);
         self.pending_links.insert(attaching.link, identity.clone());
+        let partition = partition_of(&identity.device, self.edge.client().partition_count());
         let device = Device {
-            policy_token,
+            turn: Some((
+                partition,
+                self.connect_queue.push(partition, identity.clone()),
+            )),
             waiting: vec![attaching],
             ..Device::default()
         };
-        self.devices.insert(identity.clone(), device);
-        self.connect(identity, shown, model_id);
+        self.devices.insert(identity, device);
+        self.connect_next(partition);
         Ok(())
     }
 
-    fn connect(&self, identity: Identity, credential: Credential, model_id: Option<String>) {
+    /// Connects the next device of a partition if there is room, with the newest credential for it.
+    fn connect_next(&mut self, partition: PartitionId) {
+        let Some(identity) = self.connect_queue.start_next(partition) else {
+            return;
+        };
+        let Some(device) = self.devices.get_mut(&identity) else {
+            return self.connect_queue.finish(partition);
+        };
         let edge = self.edge.clone();
+        let (credential, policy_token) = self.grants.credential(&edge, &identity);
+        (device.turn, device.policy_token) = (None, policy_token);
+        let named = |name| {
+            device
+                .waiting
+                .iter()
+                .find_map(|attaching| text(attaching, name))
+        };
+        let mut options = ConnectOptions::default();
+        if let Some(chain) = named("com.microsoft:auth-chain") {
+            options = options.auth_chain(chain);
+        }
         let request = ConnectRequest {
             credential,
             identity: identity.clone(),
@@ -80,17 +103,31 @@ impl Connection {
             },
             protocol: self.protocol,
             peer: self.peer.to_string(),
-            model_id,
+            model_id: named("com.microsoft:model-id"),
             clean_session: true,
             will: None,
         };
         self.start_work(async move {
-            let result = edge.connect(request).await;
-            Done::Connected { identity, result }
+            let result = match request.credential {
+                Credential::None => Err(no_credential()),
+                _ => edge.connect_with(request, options).await,
+            };
+            Done::Connected {
+                identity,
+                partition,
+                result,
+            }
         });
     }
 
-    pub(super) fn connected(&mut self, identity: Identity, result: Result<Session, Refusal>) {
+    pub(super) fn on_connected(
+        &mut self,
+        identity: Identity,
+        partition: PartitionId,
+        result: Result<Session, Refusal>,
+    ) {
+        self.connect_queue.finish(partition);
+        self.connect_next(partition);
         let Some(device) = self.devices.get_mut(&identity) else {
             return;
         };
@@ -267,6 +304,10 @@ impl Connection {
             && let Some(device) = self.devices.get_mut(&identity)
         {
             device.waiting.retain(|one| one.link != id);
+            if let Some((partition, number)) = device.turn.filter(|_| device.waiting.is_empty()) {
+                self.connect_queue.remove(partition, number);
+                self.devices.remove(&identity);
+            }
         }
     }
 
@@ -329,14 +370,17 @@ impl Connection {
     }
 }
 
-/// The Plug and Play model that a device names when it attaches.
-fn model_id(attaching: &Attaching) -> Option<String> {
-    let properties = attaching.properties.as_ref()?;
-    let model = properties.get("com.microsoft:model-id")?;
-    model
-        .as_text()
-        .map(str::to_owned)
-        .filter(|text| !text.is_empty())
+fn no_credential() -> Refusal {
+    Refusal::new(
+        ErrorCode::IotHubUnauthorized,
+        "no token for this identity was put on $cbs, and no certificate shown",
+    )
+}
+
+/// A property of an attach as text. An empty one counts as absent.
+fn text(attaching: &Attaching, name: &str) -> Option<String> {
+    let text = attaching.properties.as_ref()?.get(name)?.as_text()?;
+    (!text.is_empty()).then(|| text.to_owned())
 }
 
 /// A property of an attach as a number.

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use roost_actors::client::{EventPage, HubError};
 use roost_edge::{CloseReason, Delivery, Refusal, Session};
-use roost_model::{Channels, ConnectionEpoch, Identity, Timestamp};
+use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId, Timestamp};
+use roost_provisioning::Applicant;
 
 use super::Connection;
+use super::provisioning::Served;
 use crate::backlog::Held;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, DeliveryId, LinkId};
@@ -28,6 +30,7 @@ pub(crate) enum Done {
     /// A device has its session, or not.
     Connected {
         identity: Identity,
+        partition: PartitionId,
         result: Result<Session, Refusal>,
     },
     /// The subscription that a link needs was made, or refused.
@@ -111,6 +114,10 @@ pub(crate) enum Done {
         link: LinkId,
         result: Result<Option<(roost_model::LockToken, bytes::Bytes)>, HubError>,
     },
+    /// The credential of a device that registers was checked.
+    RegistrantChecked(Result<Applicant, roost_provisioning::Error>),
+    /// Its request has an answer.
+    RegistrationServed(Box<Served>),
     /// The connection's hub was deleted.
     HubDeleted(Refusal),
     /// Nothing to do any more.
@@ -124,7 +131,11 @@ impl Connection {
 
     pub(super) fn on_done(&mut self, done: Done) {
         match done {
-            Done::Connected { identity, result } => self.connected(identity, result),
+            Done::Connected {
+                identity,
+                partition,
+                result,
+            } => self.on_connected(identity, partition, result),
             Done::Subscribed {
                 identity,
                 attaching,
@@ -182,6 +193,8 @@ impl Connection {
             } => self.on_lease_acquired(*attaching, *grant, result),
             Done::Evicted { link, why } => self.on_evicted(link, why),
             Done::ServiceQueue { link, result } => self.service_queue_polled(link, result),
+            Done::RegistrantChecked(result) => self.on_registrant_checked(result),
+            Done::RegistrationServed(served) => self.on_registration_served(*served),
             Done::HubDeleted(refusal) => self.close(error::error(&refusal)),
             Done::Nothing => {}
         }

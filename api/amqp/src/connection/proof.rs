@@ -4,8 +4,9 @@
 
 use std::time::{Duration, Instant};
 
-use roost_edge::Refusal;
+use roost_edge::{Credential, Refusal};
 use roost_model::{ErrorCode, Identity, SymmetricKey, Timestamp, encode_resource, sign};
+use roost_provisioning::{DeviceAddress, SILENCE_TIMEOUT};
 
 use super::cbs::proved;
 use super::{Connection, Done, REVALIDATION_INTERVAL};
@@ -33,6 +34,15 @@ impl Connection {
                 ErrorCode::IotHubUnauthorized,
                 "EXTERNAL without a client certificate",
             ))),
+            Credentials::Plain {
+                authcid, password, ..
+            } if DeviceAddress::parse(&authcid).is_some() => {
+                let credential = match password.0 {
+                    token if token.is_empty() => self.grants.certificate(),
+                    token => Credential::Sas(token),
+                };
+                self.check_registrant(&authcid, credential, Vec::new());
+            }
             Credentials::Plain {
                 authcid, password, ..
             } => self.plain(&authcid, password.0),
@@ -120,18 +130,33 @@ impl Connection {
             next = next.min(self.last_revalidation + REVALIDATION_INTERVAL);
         }
         match self.unproven_since {
-            Some(since) => next.min(since + self.context.config.proof_timeout),
+            Some(since) => next.min(since + self.proof_timeout()),
             None => next,
         }
+    }
+
+    /// A device that registers keeps the limits of an unauthenticated client, and its time starts anew with each request.
+    fn proof_timeout(&self) -> Duration {
+        match self.applicant() {
+            Some(_) => SILENCE_TIMEOUT,
+            None => self.context.config.proof_timeout,
+        }
+    }
+
+    pub(super) fn restart_proof_timeout(&mut self) {
+        self.unproven_since = Some(Instant::now());
     }
 
     pub(super) fn on_deadline(&mut self) {
         let now = Instant::now();
         self.engine.on_deadline(now);
-        let overdue = |since: Instant| now >= since + self.context.config.proof_timeout;
+        let overdue = |since: Instant| now >= since + self.proof_timeout();
         if self.unproven_since.is_some_and(overdue) {
             self.unproven_since = None;
-            let description = "nobody has proved who they are in time (amqp.proof_timeout)";
+            let description = match self.applicant() {
+                Some(_) => "the device that registers has made no request for a minute",
+                None => "nobody has proved who they are in time (amqp.proof_timeout)",
+            };
             self.close(AmqpError::new(condition::CONNECTION_FORCED, description));
         }
     }

@@ -59,7 +59,10 @@ impl Connection {
                 // fixed before the client hears that it may read.
                 let from = hub.resolve_start(partition, from).await?;
                 let lease = hub.acquire_lease(partition, &group, level, &name).await?;
-                Ok(Reader::new(partition, group, from, wants_info, lease))
+                let progress = hub.track_reader(&group, partition, from);
+                Ok(Reader::new(
+                    partition, group, from, wants_info, lease, progress,
+                ))
             };
             Done::LeaseAcquired {
                 result: result.await.map(Box::new),
@@ -118,6 +121,7 @@ impl Connection {
                 self.ready.push(id);
                 return;
             }
+            let next = stored.sequence.next();
             let payload = match event(stored) {
                 Ok(payload) => payload,
                 Err(error) => {
@@ -143,6 +147,7 @@ impl Connection {
                 Err(SendError::Gone) => {}
             }
             reader.buffer.pop_front();
+            reader.progress.advance(next);
         }
         if !reader.reading && self.engine.available(id) > 0 {
             self.read(id);
@@ -182,6 +187,13 @@ impl Connection {
                 reader.from = ReadFrom::Sequence(page.next);
                 if reader.wants_info {
                     reader.info = Some(page.info);
+                }
+                if reader.buffer.is_empty() {
+                    reader.progress.advance(
+                        page.events
+                            .first()
+                            .map_or(page.next, |first| first.sequence),
+                    );
                 }
                 reader.buffer.extend(page.events);
                 self.pump(id);

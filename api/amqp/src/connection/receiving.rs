@@ -37,6 +37,9 @@ impl Connection {
         match incoming {
             Incoming::Request(Service::Cbs) => self.token_put(delivery, held),
             Incoming::Request(Service::Management) => self.on_management_request(delivery, held),
+            Incoming::Request(Service::Registration) => {
+                self.on_registration_request(delivery, held)
+            }
             Incoming::Device(identity, node) => {
                 self.on_device_message(&identity, node, delivery, held);
             }

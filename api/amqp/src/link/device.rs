@@ -4,7 +4,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use roost_edge::{Delivery, MethodReply, Session, StreamReply};
-use roost_model::{LockToken, Settlement};
+use roost_model::{LockToken, PartitionId, Settlement};
 use tokio::sync::oneshot;
 
 use crate::address::DeviceNode;
@@ -22,6 +22,8 @@ const MOST_SETTLED: usize = 64;
 pub(crate) struct Device {
     /// None while it attaches.
     pub(crate) session: Option<Arc<Session>>,
+    /// Its partition and number in the queue, while it waits for its turn to connect.
+    pub(crate) turn: Option<(PartitionId, u64)>,
     /// The policy's token, if it connected with one and has put none of its own since.
     pub(crate) policy_token: Option<Arc<PolicyToken>>,
     /// Links that wait for the session or for their subscription.

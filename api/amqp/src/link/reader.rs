@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use roost_actors::ReaderLease;
 use roost_actors::client::{PartitionInfo, ReadFrom, StoredEvent};
+use roost_actors::{ReaderLease, ReaderProgress};
 use roost_model::PartitionId;
 
 /// Events of one read; enough to keep a client busy while the next read is under way.
@@ -25,6 +25,8 @@ pub(crate) struct Reader {
     pub(crate) wants_info: bool,
     pub(crate) info: Option<PartitionInfo>,
     pub(crate) lease: ReaderLease,
+    /// The offset that the consumer group's lag is measured from.
+    pub(crate) progress: ReaderProgress,
 }
 
 impl Reader {
@@ -34,6 +36,7 @@ impl Reader {
         from: ReadFrom,
         wants_info: bool,
         lease: ReaderLease,
+        progress: ReaderProgress,
     ) -> Reader {
         Reader {
             partition,
@@ -44,6 +47,7 @@ impl Reader {
             wants_info,
             info: None,
             lease,
+            progress,
         }
     }
 }

@@ -83,10 +83,16 @@ impl Connection {
     }
 }
 
+/// Above a rate a message is refused at once, so that it takes no room from the other devices of its connection. A
+/// batch that has begun waits instead: it must not be stored in part.
 async fn queue(session: &Session, events: Vec<Event>) -> Result<Vec<Receipt>, Refusal> {
     let mut receipts = Vec::with_capacity(events.len());
     for event in events {
-        receipts.push(session.send(event).await?);
+        let receipt = match receipts.is_empty() {
+            true => session.try_send(event).await?,
+            false => session.send(event).await?,
+        };
+        receipts.push(receipt);
     }
     Ok(receipts)
 }

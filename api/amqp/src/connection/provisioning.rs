@@ -1,0 +1,228 @@
+//! The connection of a device that registers. It has two links at `{scope}/registrations/{id}`, and reaches nothing else.
+//!
+//! The credential is the password of SASL PLAIN, or a certificate, which is checked at the first link.
+
+use bytes::Bytes;
+use roost_edge::{Credential, Refusal};
+use roost_model::ErrorCode;
+use roost_provisioning::{Applicant, DeviceAddress, Error, RETRY_AFTER_SECONDS, Reply};
+
+use super::attach::address_of;
+use super::{Connection, Done};
+use crate::backlog::Held;
+use crate::codec::delivery_state::DeliveryState;
+use crate::codec::message::{Body, Message, Properties};
+use crate::codec::performative::{AmqpError, condition};
+use crate::codec::sasl::SaslCode;
+use crate::codec::{Encode as _, Map, Value};
+use crate::engine::{Attaching, Delivery, DeliveryId, LinkId};
+use crate::link::Service;
+use crate::request::{ReplyTo, property};
+use crate::{error, limits, metrics};
+
+/// The device of such a connection.
+#[derive(Debug)]
+pub(super) enum Registrant {
+    /// Its credential is being checked, and these links wait for that.
+    Checking(Vec<Attaching>),
+    Accepted(Applicant),
+}
+
+/// A request that has been served.
+#[derive(Debug)]
+pub(crate) struct Served {
+    link: LinkId,
+    delivery: DeliveryId,
+    to: ReplyTo,
+    result: Result<Reply, Error>,
+}
+
+impl Connection {
+    /// Checks the credential of a device that registers. The connection can get no other one afterwards.
+    pub(super) fn check_registrant(
+        &mut self,
+        address: &str,
+        credential: Credential,
+        waiting: Vec<Attaching>,
+    ) {
+        self.registrant = Some(Box::new(Registrant::Checking(waiting)));
+        let (edge, peer, address) = (
+            self.context.edge.clone(),
+            self.peer.clone(),
+            address.to_owned(),
+        );
+        self.start_work(async move {
+            Done::RegistrantChecked(match DeviceAddress::parse(&address) {
+                Some(address) => Applicant::connect(&edge, address, credential, &peer).await,
+                None => Err(Error::unauthorized("the address has no id scope")),
+            })
+        });
+    }
+
+    pub(super) fn on_registrant_checked(&mut self, result: Result<Applicant, Error>) {
+        let Some(Registrant::Checking(waiting)) = self.registrant.take().map(|boxed| *boxed) else {
+            return;
+        };
+        match result {
+            Ok(applicant) => {
+                self.registrant = Some(Box::new(Registrant::Accepted(applicant)));
+                self.restart_proof_timeout();
+                // Does nothing after SASL.
+                self.engine.authenticate(SaslCode::Ok);
+                for attaching in waiting {
+                    self.attaching(attaching);
+                }
+            }
+            Err(refused) => {
+                metrics::refused(refused.code().name());
+                let is_transient = refused.is_transient();
+                self.engine.authenticate(if is_transient {
+                    SaslCode::SysTemp
+                } else {
+                    SaslCode::Auth
+                });
+                for attaching in waiting {
+                    let _ = self
+                        .engine
+                        .refuse(attaching.link, told(&refused, refused.message()));
+                }
+            }
+        }
+    }
+
+    /// Attaches a link at the address of a registration, or any link of a device that registers.
+    pub(super) fn attach_registration(&mut self, attaching: Attaching) -> Result<(), Refusal> {
+        let refused = |reason: &str| Err(Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason));
+        let text = address_of(&attaching).unwrap_or_default().to_owned();
+        let address = DeviceAddress::parse(&text);
+        match self.registrant.as_deref_mut() {
+            Some(Registrant::Accepted(applicant))
+                if address.is_some_and(|address| applicant.has_address(address)) =>
+            {
+                self.attach_service(attaching, Service::Registration);
+            }
+            Some(Registrant::Checking(waiting)) if waiting.len() < limits::MAX_UNPROVEN_LINKS => {
+                waiting.push(attaching)
+            }
+            Some(_) => {
+                return refused(
+                    "a device that registers has no links but those of its registration",
+                );
+            }
+            None if self.is_bound || !self.links.is_empty() => {
+                return refused("a device registers on a connection of its own");
+            }
+            None => {
+                let credential = self.grants.certificate();
+                self.check_registrant(&text, credential, vec![attaching]);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn applicant(&self) -> Option<&Applicant> {
+        match self.registrant.as_deref()? {
+            Registrant::Accepted(applicant) => Some(applicant),
+            Registrant::Checking(_) => None,
+        }
+    }
+
+    /// A request is settled when it has been served: an error is its outcome.
+    pub(super) fn on_registration_request(&mut self, delivery: &Delivery, held: Held) {
+        let (link, id) = (delivery.link, delivery.delivery);
+        let (Some(applicant), Some(session)) = (
+            self.applicant().cloned(),
+            self.links.get(&link).map(|link| link.session),
+        ) else {
+            return;
+        };
+        let message = match Message::decode(&delivery.payload) {
+            Ok(message) => message,
+            Err(error) => {
+                let refusal = Refusal::new(ErrorCode::ArgumentInvalid, error.to_string());
+                return self.outcome(link, id, Err(refusal));
+            }
+        };
+        self.restart_proof_timeout();
+        let mut to = ReplyTo::of(session, &message, held);
+        let correlation = message
+            .properties
+            .as_ref()
+            .and_then(|all| all.correlation_id.clone());
+        to.correlation = correlation.or(to.correlation.take());
+        self.start_work(async move {
+            let result = match property(&message, "iotdps-operation-type") {
+                Some("iotdps-register") => applicant.register(&body_of(&message.body)).await,
+                Some("iotdps-get-operationstatus") => {
+                    applicant.poll(property(&message, "iotdps-operation-id").unwrap_or_default()).await
+                }
+                _ => Err(Error::invalid(
+                    "invalid iotdps-operation-type: expected iotdps-register or iotdps-get-operationstatus",
+                )),
+            };
+            Done::RegistrationServed(Box::new(Served { link, delivery: id, to, result }))
+        });
+    }
+
+    pub(super) fn on_registration_served(&mut self, served: Served) {
+        let Served {
+            link,
+            delivery,
+            to,
+            result,
+        } = served;
+        self.restart_proof_timeout();
+        match result {
+            Ok(reply) => {
+                self.outcome(link, delivery, Ok(()));
+                let answer = answer(&to, &reply);
+                self.reply(Service::Registration, to, answer);
+            }
+            Err(refused) => {
+                let body = self
+                    .applicant()
+                    .map(|applicant| applicant.report(&self.peer, &refused));
+                // The SDK for C# parses the description as JSON.
+                let state = DeliveryState::rejected(told(&refused, &body.unwrap_or_default()));
+                let _ = self.engine.settle(link, delivery, state);
+            }
+        }
+    }
+}
+
+fn body_of(body: &Body) -> Vec<u8> {
+    match (body, body.to_value()) {
+        (Body::Data(sections), _) => sections.concat(),
+        (_, Some(Ok(Value::String(text)))) => text.into_bytes(),
+        (_, Some(Ok(Value::Binary(bytes)))) => bytes.to_vec(),
+        _ => Vec::new(),
+    }
+}
+
+fn answer(to: &ReplyTo, reply: &Reply) -> Bytes {
+    let message = Message {
+        properties: Some(Properties {
+            correlation_id: to.correlation.clone(),
+            ..Properties::default()
+        }),
+        application_properties: (reply.status() == 202)
+            .then(|| Map::new().string("retry-after", RETRY_AFTER_SECONDS.to_string())),
+        body: Body::Data(vec![reply.body().into()]),
+        ..Message::default()
+    };
+    message.to_bytes()
+}
+
+/// Node's SDK tries again only after `amqp:internal-error` and after throttling. Source: azure-iot-sdk-node,
+/// `provisioning/transport/amqp/src/amqp.ts`.
+fn told(refused: &Error, description: &str) -> AmqpError {
+    let condition = match refused.code().http_status() {
+        500.. => condition::INTERNAL_ERROR,
+        _ => error::condition_of(refused.code()),
+    };
+    let error = AmqpError::new(condition, description);
+    match refused.is_transient() {
+        true => error.with_info(Map::new().symbol("retry-after", RETRY_AFTER_SECONDS.to_string())),
+        false => error,
+    }
+}
