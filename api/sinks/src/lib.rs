@@ -17,6 +17,7 @@
 //! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not
 //! trusted: what it sends passes a limit (`metered`, `http`) before anything decodes it.
 
+mod allocation;
 mod amqp;
 mod batching;
 mod config;
@@ -31,6 +32,7 @@ mod kafka;
 mod metered;
 mod mqtt;
 mod nats;
+mod otlp;
 mod postgresql;
 mod template;
 mod tls;
@@ -43,9 +45,11 @@ use roost_actors::Hubs;
 use roost_actors::sink::{Confinement, Connector, Destination, ObjectStore, Sink};
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 
+pub use allocation::AllocationWebhook;
 pub use config::RoutingConfig;
 use dial::Dialer;
 use invalid::InvalidSetting;
+pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};
 
 /// Opens the sinks of all kinds.
 #[derive(Debug)]
