@@ -1,0 +1,223 @@
+//! The connection of a device that registers. It is no session: it displaces no device, and reaches nothing but the
+//! topics below `$dps/registrations/`.
+//!
+//! Requests are served one after the other. Answers are sent whether the client has subscribed or not: after a lost
+//! connection, the SDK for Python polls without subscribing.
+
+mod topic;
+
+use std::num::NonZeroU16;
+use std::rc::Rc;
+
+use ntex::io::IoBoxed;
+use ntex::time::{Millis, timeout};
+use ntex::util::Bytes;
+use ntex_mqtt::QoS;
+use ntex_mqtt::v3::codec::{
+    Codec, Connect, ConnectAck, ConnectAckReason, Decoded, Encoded, Packet, Publish,
+    SubscribeReturnCode,
+};
+use roost_edge::Credential;
+use roost_provisioning::{Applicant, DeviceAddress, Error, SILENCE_TIMEOUT};
+
+use self::topic::Request;
+use crate::connection::Worker;
+use crate::slot::Certificates;
+
+/// Bytes of the longest packet in either direction: room for a webhook's payload.
+const MAX_PACKET: u32 = 192 * 1024;
+
+/// The connection is over.
+struct Closed;
+
+struct Wire {
+    io: IoBoxed,
+    codec: Codec,
+}
+
+struct Registrant {
+    wire: Wire,
+    applicant: Applicant,
+    peer: Rc<str>,
+    /// The QoS of answers.
+    qos: QoS,
+    packet_id: NonZeroU16,
+}
+
+/// Whether a user name is that of a device that registers.
+pub(crate) fn is_provisioning(username: &str) -> bool {
+    roost_provisioning::is_provisioning_name(username)
+}
+
+/// Serves a connection whose CONNECT is still unread, to its end.
+pub(crate) async fn serve(
+    worker: Rc<Worker>,
+    peer: Rc<str>,
+    certificates: Option<Certificates>,
+    io: IoBoxed,
+) {
+    let wire = Wire {
+        io,
+        codec: Codec::new(),
+    };
+    wire.codec.set_max_size(MAX_PACKET);
+    let Ok(Decoded::Packet(Packet::Connect(connect), _)) = wire.receive().await else {
+        return worker.metrics.refused("Protocol");
+    };
+    let (applicant, return_code) = match authenticate(&worker, &peer, &connect, certificates).await
+    {
+        Ok(applicant) => (Some(applicant), ConnectAckReason::ConnectionAccepted),
+        Err(error) if error.is_transient() => (None, ConnectAckReason::ServiceUnavailable),
+        Err(_) => (None, ConnectAckReason::NotAuthorized),
+    };
+    // The SDK for C# fails if a session is present.
+    let answer = ConnectAck {
+        return_code,
+        session_present: false,
+    };
+    let sent = wire.send(Packet::ConnectAck(answer)).await;
+    let wire = match (applicant, sent) {
+        (Some(applicant), Ok(())) => {
+            let mut registrant = Registrant {
+                wire,
+                applicant,
+                peer,
+                qos: QoS::AtLeastOnce,
+                packet_id: NonZeroU16::MIN,
+            };
+            while registrant.serve_packet().await.is_ok() {}
+            registrant.wire
+        }
+        _ => wire,
+    };
+    let _ = wire.io.shutdown().await;
+}
+
+/// Checks the credential of CONNECT, and logs a refusal.
+async fn authenticate(
+    worker: &Worker,
+    peer: &str,
+    connect: &Connect,
+    certificates: Option<Certificates>,
+) -> Result<Applicant, Error> {
+    let address = connect.username.as_deref().and_then(DeviceAddress::parse);
+    let address = address.ok_or_else(|| Error::unauthorized("the user name has no id scope"))?;
+    let credential = match (connect.password.as_deref(), certificates) {
+        (Some(token), _) if !token.is_empty() => {
+            Credential::Sas(String::from_utf8_lossy(token).into_owned())
+        }
+        (_, Some(Ok(chain))) => Credential::Certificate(chain),
+        _ => Credential::None,
+    };
+    Applicant::connect(&worker.edge, address, credential, peer).await
+}
+
+impl Wire {
+    async fn receive(&self) -> Result<Decoded, Closed> {
+        match timeout(Millis::from(SILENCE_TIMEOUT), self.io.recv(&self.codec)).await {
+            Ok(Ok(Some(decoded))) => Ok(decoded),
+            _ => Err(Closed),
+        }
+    }
+
+    async fn send(&self, packet: impl Into<Encoded>) -> Result<(), Closed> {
+        self.io
+            .send(packet.into(), &self.codec)
+            .await
+            .map_err(|_| Closed)
+    }
+}
+
+impl Registrant {
+    async fn serve_packet(&mut self) -> Result<(), Closed> {
+        let answer = match self.wire.receive().await? {
+            Decoded::Publish(publish, first, _) => {
+                return self.serve_publish(publish, &first).await;
+            }
+            Decoded::Packet(
+                Packet::Subscribe {
+                    packet_id,
+                    topic_filters,
+                },
+                _,
+            ) => {
+                let status = topic_filters
+                    .iter()
+                    .map(|(filter, qos)| self.subscribe(filter, *qos));
+                Packet::SubscribeAck {
+                    packet_id,
+                    status: status.collect(),
+                }
+            }
+            Decoded::Packet(Packet::Unsubscribe { packet_id, .. }, _) => {
+                Packet::UnsubscribeAck { packet_id }
+            }
+            Decoded::Packet(Packet::PingRequest, _) => Packet::PingResponse,
+            Decoded::Packet(Packet::PublishAck { .. }, _) => return Ok(()),
+            _ => return Err(Closed),
+        };
+        self.wire.send(answer).await
+    }
+
+    fn subscribe(&mut self, filter: &str, qos: QoS) -> SubscribeReturnCode {
+        if !topic::is_answer_filter(filter) {
+            return SubscribeReturnCode::Failure;
+        }
+        self.qos = if qos == QoS::AtMostOnce {
+            qos
+        } else {
+            QoS::AtLeastOnce
+        };
+        SubscribeReturnCode::Success(self.qos)
+    }
+
+    async fn serve_publish(&mut self, publish: Publish, first: &[u8]) -> Result<(), Closed> {
+        let mut body = first.to_vec();
+        while body.len() < publish.payload_size as usize {
+            let Decoded::PayloadChunk(chunk, _) = self.wire.receive().await? else {
+                return Err(Closed);
+            };
+            body.extend_from_slice(&chunk);
+        }
+        let parsed = topic::parse(&publish.topic).filter(|_| publish.qos != QoS::ExactlyOnce);
+        let Some((request, request_id)) = parsed else {
+            let topic: String = publish.topic.chars().take(128).collect();
+            let cause = format!(
+                "invalid PUBLISH to {topic:?}: expected a request below $dps/registrations/, with $rid and QoS 0 or 1"
+            );
+            self.applicant.report(&self.peer, &Error::invalid(cause));
+            return Err(Closed);
+        };
+        // The SDK for C# fails on an answer that comes before the PUBACK.
+        if let Some(packet_id) = publish.packet_id {
+            self.wire.send(Packet::PublishAck { packet_id }).await?;
+        }
+        let result = match request {
+            Request::Register => self.applicant.register(&body).await,
+            Request::Poll(operation) => self.applicant.poll(operation).await,
+        };
+        let (status, body) = match result {
+            Ok(reply) => (reply.status(), reply.body()),
+            Err(error) => (
+                error.code().http_status(),
+                self.applicant.report(&self.peer, &error),
+            ),
+        };
+        self.publish(topic::answer(status, request_id), body).await
+    }
+
+    async fn publish(&mut self, topic: String, body: String) -> Result<(), Closed> {
+        self.packet_id = self.packet_id.checked_add(1).unwrap_or(NonZeroU16::MIN);
+        let publish = Publish {
+            dup: false,
+            retain: false,
+            qos: self.qos,
+            topic: topic.into(),
+            packet_id: (self.qos == QoS::AtLeastOnce).then_some(self.packet_id),
+            payload_size: u32::try_from(body.len()).map_err(|_| Closed)?,
+        };
+        self.wire
+            .send(Encoded::Publish(publish, Some(Bytes::from(body))))
+            .await
+    }
+}

@@ -1,0 +1,71 @@
+//! The topics of provisioning.
+
+use roost_provisioning::RETRY_AFTER_SECONDS;
+
+const MAX_REQUEST_ID_BYTES: usize = 128;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Request<'a> {
+    Register,
+    /// With the operation's id.
+    Poll(&'a str),
+}
+
+/// The request of a topic, and its `$rid`.
+pub(super) fn parse(topic: &str) -> Option<(Request<'_>, &str)> {
+    let (path, query) = topic.strip_prefix("$dps/registrations/")?.split_once('?')?;
+    let value = |name: &str| {
+        let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+        pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
+    };
+    let request = match path.trim_end_matches('/') {
+        "PUT/iotdps-register" => Request::Register,
+        "GET/iotdps-get-operationstatus" => Request::Poll(value("operationId").unwrap_or_default()),
+        _ => return None,
+    };
+    let request_id = value("$rid").filter(|id| id.len() <= MAX_REQUEST_ID_BYTES)?;
+    Some((request, request_id))
+}
+
+pub(super) fn is_answer_filter(filter: &str) -> bool {
+    filter.starts_with("$dps/registrations/res/")
+        || matches!(filter, "$dps/registrations/#" | "$dps/#")
+}
+
+/// The topic of an answer. The SDK for Python splits it at `$`, and that for Node expects this order.
+pub(super) fn answer(status: u16, request_id: &str) -> String {
+    let topic = format!("$dps/registrations/res/{status}/?$rid={request_id}");
+    match status {
+        202 | 429.. => format!("{topic}&retry-after={RETRY_AFTER_SECONDS}"),
+        _ => topic,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_needs_its_path_and_an_id() {
+        let register = parse("$dps/registrations/PUT/iotdps-register/?$rid=1");
+        assert_eq!(register, Some((Request::Register, "1")));
+        let poll =
+            parse("$dps/registrations/GET/iotdps-get-operationstatus/?$rid=a-b&operationId=0f");
+        assert_eq!(poll, Some((Request::Poll("0f"), "a-b")));
+        assert_eq!(parse("$dps/registrations/PUT/iotdps-register/?x=1"), None);
+        assert_eq!(parse("devices/d/messages/events/?$rid=1"), None);
+    }
+
+    #[test]
+    fn an_answer_says_when_to_ask_again() {
+        assert_eq!(
+            answer(202, "1"),
+            "$dps/registrations/res/202/?$rid=1&retry-after=1"
+        );
+        assert_eq!(
+            answer(503, "1"),
+            "$dps/registrations/res/503/?$rid=1&retry-after=1"
+        );
+        assert_eq!(answer(200, "1"), "$dps/registrations/res/200/?$rid=1");
+    }
+}
