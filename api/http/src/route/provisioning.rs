@@ -1,5 +1,134 @@
 //! The routes of device provisioning.
 
-use super::row::routes;
+mod enrollment;
+mod enrollment_group;
+mod register;
+mod registration;
+mod settings;
 
-routes! {}
+use actix_web::http::header::{HeaderName, HeaderValue};
+use roost_admin::provisioning::EnrollmentQuery;
+use roost_model::{Permissions, Precondition};
+use roost_provisioning::{Administration, Error, Page};
+use serde::Serialize;
+
+use super::row::routes;
+use super::twin_query;
+use crate::call::Call;
+use crate::error::ApiError;
+use crate::headers::{self, CONTINUATION_HEADER};
+use crate::json;
+use crate::respond::{self, Answer};
+
+/// Items of a page at most.
+const MAX_PAGE: u32 = 1000;
+
+routes! {
+    POST   "/enrollments/query"                        RegistryRead   => enrollment::query
+        ["includeKeys"] {throttle(Query)},
+    POST   "/enrollments"                              RegistryWrite  => enrollment::bulk
+        {throttle(Registry), audit("change enrollments")},
+    GET    "/enrollments/{id}"                         RegistryRead   => enrollment::get
+        {throttle(Registry)},
+    PUT    "/enrollments/{id}"                         RegistryWrite  => enrollment::put
+        {throttle(Registry), audit("put enrollment")},
+    DELETE "/enrollments/{id}"                         RegistryWrite  => enrollment::delete
+        {throttle(Registry), audit("delete enrollment")},
+    POST   "/enrollments/{id}/attestationmechanism"    RegistryWrite  => enrollment::attestation
+        {throttle(Registry), audit("read enrollment keys")},
+    POST   "/enrollmentGroups/query"                   RegistryRead   => enrollment_group::query
+        ["includeKeys"] {throttle(Query)},
+    POST   "/enrollmentGroups"                         RegistryWrite  => enrollment_group::bulk
+        {throttle(Registry), audit("change enrollment groups")},
+    GET    "/enrollmentGroups/{id}"                    RegistryRead   => enrollment_group::get
+        {throttle(Registry)},
+    PUT    "/enrollmentGroups/{id}"                    RegistryWrite  => enrollment_group::put
+        {throttle(Registry), audit("put enrollment group")},
+    DELETE "/enrollmentGroups/{id}"                    RegistryWrite  => enrollment_group::delete
+        {throttle(Registry), audit("delete enrollment group")},
+    POST   "/enrollmentGroups/{id}/attestationmechanism"
+                                                       RegistryWrite  => enrollment_group::attestation
+        {throttle(Registry), audit("read enrollment group keys")},
+    GET    "/registrations/{id}"                       RegistryRead   => registration::get
+        {throttle(Registry)},
+    DELETE "/registrations/{id}"                       RegistryWrite  => registration::delete
+        {throttle(Registry), audit("delete registration")},
+    POST   "/registrations/{id}/query"                 RegistryRead   => registration::query
+        {throttle(Query)},
+    GET    "/admin/provisioning"                       RegistryRead   => settings::get
+        {own},
+    PATCH  "/admin/provisioning"                       Owner          => settings::patch
+        {own, audit("change provisioning")},
+    PUT    "/admin/provisioning/links/{name}"          Owner          => settings::link
+        {own, audit("link hub")},
+    DELETE "/admin/provisioning/links/{name}"          Owner          => settings::unlink
+        {own, audit("unlink hub")},
+    GET    "/admin/provisioning/registrations"         RegistryRead   => registration::list
+        ["group" "after" "max"] {own, throttle(Query)},
+    PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put
+        {provisioning_errors},
+    GET    "/{scope}/registrations/{id}/operations/{operation}"
+                                                       Registration   => register::poll
+        {provisioning_errors},
+    POST   "/{scope}/registrations/{id}"               Registration   => register::last_state
+        {provisioning_errors},
+}
+
+impl From<Error> for ApiError {
+    fn from(error: Error) -> Self {
+        let text = match error.code().http_status() {
+            500.. => "the hub could not complete the request, try again",
+            _ => error.message(),
+        };
+        ApiError::new(error.code(), text).because(&error)
+    }
+}
+
+/// The provisioning service of the request's hub, with the caller's permissions.
+fn service(call: &Call) -> Administration {
+    let permissions = call
+        .principal
+        .as_ref()
+        .map_or(Permissions::NONE, |one| one.permissions);
+    Administration::new(call.edge().clone(), permissions)
+}
+
+fn precondition(call: &Call) -> Precondition {
+    headers::if_match(call.headers()).unwrap_or(Precondition::None)
+}
+
+/// The continuation token and the size of the page that a query asks for.
+fn paging(call: &Call) -> Result<(Option<String>, usize), ApiError> {
+    let size = twin_query::page_size(call.headers(), MAX_PAGE)?;
+    Ok((
+        twin_query::text(call.headers(), &CONTINUATION_HEADER)?,
+        size as usize,
+    ))
+}
+
+/// The text of a query, whose body may be empty.
+async fn query_text(call: &mut Call) -> Result<String, ApiError> {
+    let body = call.body().await?;
+    if body.trim_ascii().is_empty() {
+        return Ok(String::new());
+    }
+    let request: EnrollmentQuery = call.unknown_fields.read("the body", &json::text(&body)?)?;
+    Ok(request.query.unwrap_or_default())
+}
+
+/// A page as an array. The SDKs for C# and Java choose its class by `item_type`.
+fn page(item_type: &'static str, page: Page<impl Serialize>) -> Answer {
+    let mut response = respond::document(&page.items)?;
+    let headers = response.headers_mut();
+    headers.insert(
+        HeaderName::from_static("x-ms-item-type"),
+        HeaderValue::from_static(item_type),
+    );
+    if let Some(token) = page.continuation {
+        headers.insert(
+            CONTINUATION_HEADER,
+            HeaderValue::from_str(&token).map_err(ApiError::internal)?,
+        );
+    }
+    Ok(response)
+}

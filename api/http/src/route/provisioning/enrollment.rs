@@ -1,0 +1,147 @@
+//! `/enrollments`: the devices that may register, one by one.
+
+use actix_web::http::StatusCode;
+use roost_admin::provisioning::{
+    Attestation, BulkEnrollmentOperation, BulkEnrollmentResult, Enrollment, EnrollmentQuery,
+};
+use roost_provisioning::EnrollmentKind;
+
+use super::{page, paging, precondition, query_text, service};
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::respond::{self, Answer};
+
+/// Lists individual enrollments.
+#[utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
+    params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
+        ("x-ms-continuation" = Option<String>, Header, description = "From the answer before"),
+        ("includeKeys" = Option<bool>, Query, description = "Roost's own: with keys and certificates; needs RegistryWrite")),
+    request_body = EnrollmentQuery,
+    responses(
+        (status = 200, body = Vec<Enrollment>, headers(("x-ms-continuation" = String, description = "If there may be more"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn query(call: Call) -> Answer {
+    serve_query(call, EnrollmentKind::Individual).await
+}
+
+/// Creates, updates or deletes up to 1,000 individual enrollments.
+#[utoipa::path(post, path = "/enrollments", tag = "registry", operation_id = "changeEnrollments",
+    request_body = BulkEnrollmentOperation,
+    responses(
+        (status = 200, body = BulkEnrollmentResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn bulk(call: Call) -> Answer {
+    serve_bulk(call, EnrollmentKind::Individual).await
+}
+
+/// Reads an individual enrollment, without its keys.
+#[utoipa::path(get, path = "/enrollments/{id}", tag = "registry", operation_id = "getEnrollment",
+    params(("id" = String, Path, description = "Registration id, in any case")),
+    responses(
+        (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    tagged(
+        &service(&call)
+            .enrollment(EnrollmentKind::Individual, call.params.get("id"))
+            .await?,
+    )
+}
+
+/// Creates or replaces an individual enrollment. An initial twin needs ServiceConnect too, and a webhook all permissions.
+#[utoipa::path(put, path = "/enrollments/{id}", tag = "registry", operation_id = "putEnrollment",
+    params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
+    request_body = Enrollment,
+    responses(
+        (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(call: Call) -> Answer {
+    serve_put(call, EnrollmentKind::Individual).await
+}
+
+/// Deletes an individual enrollment. Identities and registrations stay.
+#[utoipa::path(delete, path = "/enrollments/{id}", tag = "registry", operation_id = "deleteEnrollment",
+    params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    service(&call)
+        .delete_enrollment(
+            EnrollmentKind::Individual,
+            call.params.get("id"),
+            precondition(&call),
+        )
+        .await?;
+    respond::nothing()
+}
+
+/// Reads the keys or certificates of an individual enrollment.
+#[utoipa::path(post, path = "/enrollments/{id}/attestationmechanism", tag = "registry",
+    operation_id = "getEnrollmentAttestation",
+    params(("id" = String, Path, description = "Registration id, in any case")),
+    responses(
+        (status = 200, body = Attestation), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn attestation(call: Call) -> Answer {
+    respond::document(
+        &service(&call)
+            .attestation(EnrollmentKind::Individual, call.params.get("id"))
+            .await?,
+    )
+}
+
+pub(super) async fn serve_query(mut call: Call, kind: EnrollmentKind) -> Answer {
+    let (continuation, size) = paging(&call)?;
+    let (query, with_keys) = (
+        query_text(&mut call).await?,
+        call.query.flag("includeKeys")?,
+    );
+    let found = service(&call)
+        .enrollments(kind, &query, continuation.as_deref(), size, with_keys)
+        .await?;
+    match kind {
+        EnrollmentKind::Individual => page("Enrollment", found),
+        EnrollmentKind::Group => page("EnrollmentGroup", found),
+    }
+}
+
+pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
+    let operation: BulkEnrollmentOperation = call.json().await?;
+    let lists = operation
+        .enrollments
+        .iter()
+        .chain(&operation.enrollment_groups);
+    let count: usize = lists.map(Vec::len).sum();
+    let service = service(&call);
+    // On the hub's runtime: parsing a thousand enrollments must not hold up this thread's other requests.
+    let result = call
+        .on_cluster(|_| async move { service.bulk(kind, operation).await })
+        .await??;
+    Record::set_counts(
+        &call.request,
+        count.saturating_sub(result.errors.len()),
+        result.errors.len(),
+    );
+    respond::document(&result)
+}
+
+pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
+    let document: Enrollment = call.json().await?;
+    let (id, precondition) = (call.params.get("id"), precondition(&call));
+    tagged(
+        &service(&call)
+            .put_enrollment(kind, id, document, precondition)
+            .await?,
+    )
+}
+
+pub(super) fn tagged(enrollment: &Enrollment) -> Answer {
+    respond::tagged(
+        StatusCode::OK,
+        enrollment.etag.as_deref().unwrap_or_default(),
+        enrollment,
+    )
+}

@@ -1,0 +1,85 @@
+//! `/{scope}/registrations/{id}`: a device registers, and polls for the result.
+
+use actix_web::http::StatusCode;
+use actix_web::http::header::{HeaderValue, RETRY_AFTER};
+use roost_admin::provisioning::{RegistrationOperation, RegistrationRequest, RegistrationState};
+use roost_edge::Credential;
+use roost_provisioning::{Applicant, DeviceAddress, RETRY_AFTER_SECONDS, Reply};
+
+use crate::call::Call;
+use crate::certificate;
+use crate::error::{ApiError, ProvisioningErrorBody};
+use crate::respond::{self, Answer};
+
+/// Registers a device with the key or certificate of its enrollment.
+#[utoipa::path(put, path = "/{scope}/registrations/{id}/register", tag = "device", operation_id = "registerDevice",
+    params(("scope" = String, Path, description = "The id scope, which selects the hub"),
+        ("id" = String, Path, description = "Registration id")),
+    request_body = RegistrationRequest,
+    responses(
+        (status = 202, body = RegistrationOperation, headers(("Retry-After" = u32))),
+        (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
+        (status = 429, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let applicant = applicant(&mut call)?;
+    // Before the body is read, so that unauthenticated clients cannot fill the node's memory.
+    applicant.authenticate().await?;
+    let body = call.body().await?;
+    answer(&applicant.register(&body).await?)
+}
+
+/// Polls a registration.
+#[utoipa::path(get, path = "/{scope}/registrations/{id}/operations/{operation}", tag = "device",
+    operation_id = "pollRegistration",
+    params(("scope" = String, Path, description = "The id scope, which selects the hub"),
+        ("id" = String, Path, description = "Registration id"), ("operation" = String, Path)),
+    responses(
+        (status = 200, body = RegistrationOperation),
+        (status = 202, body = RegistrationOperation, headers(("Retry-After" = u32))),
+        (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
+        (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody)))]
+pub(crate) async fn poll(mut call: Call) -> Answer {
+    let reply = applicant(&mut call)?
+        .poll(call.params.get("operation"))
+        .await?;
+    // Node's SDK sends a body, and an unread one would end the connection.
+    call.body().await?;
+    answer(&reply)
+}
+
+/// Reads a device's last registration.
+#[utoipa::path(post, path = "/{scope}/registrations/{id}", tag = "device", operation_id = "getOwnRegistration",
+    params(("scope" = String, Path, description = "The id scope, which selects the hub"),
+        ("id" = String, Path, description = "Registration id")),
+    responses(
+        (status = 200, body = RegistrationState),
+        (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
+        (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody)))]
+pub(crate) async fn last_state(mut call: Call) -> Answer {
+    let state = applicant(&mut call)?.last_state().await?;
+    call.body().await?;
+    respond::document(&state)
+}
+
+fn applicant(call: &mut Call) -> Result<Applicant, ApiError> {
+    let address = DeviceAddress {
+        scope: call.params.get("scope"),
+        registration_id: call.params.get("id"),
+    };
+    // Unusable certificates are refused as none are.
+    let credential = certificate::credential(&call.request).unwrap_or(Credential::None);
+    let applicant = Applicant::new(call.edge(), address, credential)?;
+    call.set_edge(applicant.edge().clone());
+    Ok(applicant)
+}
+
+fn answer(reply: &Reply) -> Answer {
+    if reply.status() == StatusCode::OK {
+        return respond::document(reply.document());
+    }
+    let mut response = respond::with_status(StatusCode::ACCEPTED, reply.document())?;
+    response
+        .headers_mut()
+        .insert(RETRY_AFTER, HeaderValue::from(RETRY_AFTER_SECONDS));
+    Ok(response)
+}
