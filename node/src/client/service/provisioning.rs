@@ -1,0 +1,55 @@
+//! The provisioning service of a hub.
+
+use reqwest::Method;
+use roost_admin::provisioning::{Enrollment, ProvisioningStatus};
+use serde_json::json;
+
+use super::client::REQUEST_TIMEOUT;
+use super::{ServiceClient, ServiceError};
+
+const CONTINUATION: &str = "x-ms-continuation";
+
+/// The first segment of the paths of groups, or of individual enrollments.
+pub(crate) fn enrollments_path(is_group: bool) -> &'static str {
+    if is_group {
+        "enrollmentGroups"
+    } else {
+        "enrollments"
+    }
+}
+
+impl ServiceClient {
+    /// The provisioning settings and counts.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn provisioning(&self) -> Result<ProvisioningStatus, ServiceError> {
+        self.get(&["admin", "provisioning"], &[])
+            .await?
+            .json()
+            .await
+    }
+
+    /// A page of enrollments or groups, and the token for the next one.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn enrollment_page(
+        &self,
+        is_group: bool,
+        with_keys: bool,
+        continuation: Option<&str>,
+    ) -> Result<(Vec<Enrollment>, Option<String>), ServiceError> {
+        let query = [("includeKeys", if with_keys { "true" } else { "false" })];
+        let mut request = self
+            .request(Method::POST, &[enrollments_path(is_group), "query"], &query)
+            .header("x-ms-max-item-count", "1000")
+            .json(&json!({"query": "*"}));
+        if let Some(token) = continuation {
+            request = request.header(CONTINUATION, token);
+        }
+        let answer = self.send(request.timeout(REQUEST_TIMEOUT)).await?;
+        let next = answer.header(CONTINUATION).map(str::to_owned);
+        Ok((answer.json().await?, next))
+    }
+}
