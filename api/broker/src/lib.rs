@@ -1,1 +1,57 @@
-//! Publish and subscribe for plain MQTT clients.
+//! The broker behind plain MQTT: devices with their own topics. It knows no packets and no sockets.
+//!
+//! The log is the broker: a publish is an event, and subscribers read the log.
+//!
+//! ```text
+//!  Connection::publish ─► Session::send ─► the publisher's partition
+//!                                             │ one tail per partition, at each node with subscribers
+//!  Connection::next ◄── feed ◄── trie ◄───────┘
+//! ```
+//!
+//! | module | holds |
+//! |---|---|
+//! | `filter`, `template`, `trie` | topic filters, and their index |
+//! | `profile` | profiles: parsing, rights, storage |
+//! | `login` | a device's profile and passwords |
+//! | `broker`, `hub` | the state of a node, and of one hub at that node |
+//! | `connection` | one client: connect, publish, subscribe, deliver, children |
+//! | `tail` | the readers of the log, and each subscriber's feed |
+//! | `retained` | the winners among retained rows |
+//! | `kept`, `shared` | sessions that outlive their connection; shared subscriptions |
+//! | `command` | commands in the cloud-to-device queue |
+//! | `sweep` | removes what has expired or lost |
+
+mod broker;
+mod command;
+mod connection;
+mod entry;
+mod filter;
+mod hub;
+mod kept;
+mod login;
+mod message;
+mod metrics;
+mod profile;
+mod retained;
+mod shared;
+mod subscription;
+mod sweep;
+mod tail;
+mod task;
+mod template;
+mod trie;
+
+pub use self::broker::Broker;
+pub use self::command::check_command;
+pub use self::connection::{
+    Acknowledgement, ConnectRequest, Connection, Outgoing, Receipt, Transport, Will,
+};
+pub use self::filter::{Filter, InvalidTopic, check_topic};
+pub use self::login::{LoginChange, change_login, hash_password, read_logins};
+pub use self::metrics::describe;
+pub use self::profile::{
+    InvalidProfile, NamedProfile, Profile, Rights, delete_profile, get_profile, list_profiles,
+    put_profile,
+};
+pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
+pub use self::subscription::{RetainHandling, SubscriptionOptions};

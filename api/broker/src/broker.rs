@@ -1,0 +1,70 @@
+//! The broker of a node, for all hubs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roost_edge::{Edge, Refusal};
+use roost_model::UnitId;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+use crate::connection::{ConnectRequest, Connection, select_hub};
+use crate::hub::Hub;
+use crate::{sweep, task};
+
+/// Subscribers of a node that may read the log from their own cursors.
+const MAX_LAGGING_SUBSCRIBERS: usize = 64;
+
+/// A handle to the node's broker. Cheap to clone, usable from any thread.
+#[derive(Debug, Clone)]
+pub struct Broker {
+    edge: Edge,
+    hubs: Arc<Mutex<BTreeMap<UnitId, Arc<Hub>>>>,
+    lagging: Arc<Semaphore>,
+    shutdown: CancellationToken,
+}
+
+impl Broker {
+    /// Starts the broker. Its background work ends with `shutdown`.
+    pub fn start(edge: Edge, shutdown: CancellationToken) -> Self {
+        let sweeping = shutdown
+            .clone()
+            .run_until_cancelled_owned(sweep::run(edge.clone()));
+        edge.runtime().spawn(sweeping);
+        Self {
+            edge,
+            hubs: Arc::default(),
+            lagging: Arc::new(Semaphore::new(MAX_LAGGING_SUBSCRIBERS)),
+            shutdown,
+        }
+    }
+
+    /// Authenticates a client, attaches it, and resumes its kept session.
+    ///
+    /// # Errors
+    /// 401003 and 404001 for an unknown identity or a wrong credential; 401002 and 403012 for a client that may not
+    /// connect in this way; 400004 for an invalid will or client id; 403002 past a limit; 503001 without a leader.
+    pub async fn connect(&self, request: ConnectRequest) -> Result<Box<Connection>, Refusal> {
+        let (edge, device) = select_hub(&self.edge, &request)?;
+        let hub = self.hub(edge);
+        let client = hub.edge.client().clone();
+        task::run(&client, Box::pin(Connection::open(hub, device, request))).await
+    }
+
+    fn hub(&self, edge: Edge) -> Arc<Hub> {
+        let id = edge.unit().id();
+        let mut hubs = self.hubs.lock();
+        let hub = hubs.entry(id).or_insert_with(|| {
+            let hub = Arc::new(Hub::new(edge, Arc::clone(&self.lagging)));
+            let (watched, hubs) = (Arc::clone(&hub), Arc::clone(&self.hubs));
+            let shutdown = self.shutdown.clone();
+            self.edge.runtime().spawn(async move {
+                shutdown.run_until_cancelled(watched.watch_settings()).await;
+                hubs.lock().remove(&id);
+            });
+            hub
+        });
+        Arc::clone(hub)
+    }
+}

@@ -1,0 +1,205 @@
+//! One connected client.
+
+mod children;
+mod deliver;
+mod mapping;
+mod open;
+mod publish;
+mod replay;
+mod request;
+mod save;
+mod subscribe;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use roost_actors::TroubleKind;
+use roost_edge::{Departure, Refusal, Session};
+use roost_model::{Channels, Identity, PartitionId, Timestamp};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use self::children::Children;
+pub use self::deliver::{Acknowledgement, Outgoing};
+use self::mapping::OpenMethods;
+pub use self::publish::Receipt;
+use self::replay::Replay;
+pub(crate) use self::request::select_hub;
+pub use self::request::{ConnectRequest, Transport, Will};
+use self::save::Saver;
+use crate::command::Commands;
+use crate::hub::Hub;
+use crate::metrics;
+use crate::profile::{Offline, Profile, Rights};
+use crate::shared::{Membership, SharedMessage};
+use crate::subscription::{Subscription, SubscriptionOptions};
+use crate::tail::Subscriber;
+
+/// The session of a plain MQTT client. Its protocol calls it from one task.
+///
+/// Dropping it without [`Connection::close`] counts as a lost connection.
+#[derive(Debug)]
+pub struct Connection {
+    hub: Arc<Hub>,
+    session: Arc<Session>,
+    profile: Arc<Profile>,
+    rights: Arc<Rights>,
+    /// Cancelled when the settings no longer allow the connection.
+    revoked: CancellationToken,
+    will_delay: Duration,
+    is_resumed: bool,
+    saver: Option<Box<Saver>>,
+
+    subscriptions: Vec<Subscription>,
+    /// None before the first subscription.
+    subscriber: Option<Subscriber>,
+    shared: Option<Box<SharedSubscriptions>>,
+    /// What the leader sends to the session.
+    channels: Channels,
+
+    /// Messages that go out before all others.
+    ready: VecDeque<Outgoing>,
+    /// The retained messages of new subscriptions, which go out before live ones.
+    replays: VecDeque<Replay>,
+    /// Whether the last call of [`Connection::try_next`] may have left messages.
+    may_have_more: bool,
+    /// The events that hold back the cursors of a kept `stream` session.
+    unacknowledged: BTreeSet<(PartitionId, u64)>,
+    commands: Commands,
+    methods: OpenMethods,
+    /// The version of the desired properties that was sent last.
+    desired_version: u64,
+    children: Option<Box<Children>>,
+}
+
+#[derive(Debug)]
+struct SharedSubscriptions {
+    members: Vec<SharedSubscription>,
+    sender: mpsc::Sender<SharedMessage>,
+    messages: mpsc::Receiver<SharedMessage>,
+}
+
+#[derive(Debug)]
+struct SharedSubscription {
+    name: Arc<str>,
+    options: SubscriptionOptions,
+    membership: Membership,
+}
+
+impl Connection {
+    /// The device, or the module that stands for this connection.
+    pub fn identity(&self) -> &Identity {
+        self.session.identity()
+    }
+
+    /// The name of the hub, for the log field `hub`.
+    pub fn hub_label(&self) -> &str {
+        self.session.hub_label()
+    }
+
+    /// The time of this node.
+    pub fn now(&self) -> Timestamp {
+        self.session.now()
+    }
+
+    /// Whether a kept session was resumed.
+    pub fn is_resumed(&self) -> bool {
+        self.is_resumed
+    }
+
+    /// How long the session outlives the connection.
+    pub fn session_expiry(&self) -> Duration {
+        self.saver
+            .as_ref()
+            .map_or(Duration::ZERO, |saver| saver.kept.expiry)
+    }
+
+    /// Changes the expiry of a kept session, as a DISCONNECT packet may.
+    pub fn set_session_expiry(&mut self, expiry: Duration) {
+        let longest = self.hub.settings().mqtt.max_session_expiry_seconds;
+        if let Some(saver) = &mut self.saver {
+            saver.kept.expiry = expiry.min(Duration::from_secs(longest.into()));
+        }
+    }
+
+    /// Whether the profile allows shared subscriptions.
+    pub fn can_share(&self) -> bool {
+        self.profile.offline == Offline::Stream
+    }
+
+    /// Bytes of the largest message that the hub takes.
+    pub fn max_message_bytes(&self) -> usize {
+        self.hub.edge.limits().max_message_bytes
+    }
+
+    /// Counts and logs a refused publish, and records it for the device's diagnostics.
+    pub fn note_refused_message(&self, refusal: &Refusal) {
+        self.note(TroubleKind::MessageRefused, refusal);
+    }
+
+    /// As [`Self::note_refused_message`], for any other request.
+    pub fn note_refused_request(&self, refusal: &Refusal) {
+        self.note(TroubleKind::RequestRefused, refusal);
+    }
+
+    fn note(&self, kind: TroubleKind, refusal: &Refusal) {
+        note_refusal(&self.session, kind, refusal);
+    }
+
+    /// Lets the will go out with the close, whatever its delay.
+    pub fn cancel_will_delay(&mut self) {
+        self.will_delay = Duration::ZERO;
+    }
+
+    /// Ends the connection. [`Departure::Lost`] publishes the will, after its delay.
+    pub async fn close(mut self: Box<Self>, departure: Departure) {
+        let client = self.hub.edge.client().clone();
+        let closing = client.spawn(async move {
+            let delay = self.will_delay.min(self.session_expiry());
+            let session = Arc::clone(&self.session);
+            let is_delayed = departure == Departure::Lost && !delay.is_zero();
+            let detached = tokio::spawn(async move {
+                if is_delayed {
+                    let _ = timeout(delay, session.closed()).await;
+                }
+                session.detach(departure).await;
+            });
+            let children = self.children.take();
+            let children = children.into_iter().map(|children| children.detach());
+            join(join_all(children), self.suspend()).await;
+            if !is_delayed {
+                let _ = detached.await;
+            }
+        });
+        let _ = closing.await;
+    }
+
+    /// Saves the session and leaves the shared subscriptions.
+    async fn suspend(&mut self) {
+        let (saved, expiry) = (self.save(false), self.session_expiry());
+        let members = self
+            .shared
+            .take()
+            .into_iter()
+            .flat_map(|shared| shared.members);
+        let left = join_all(
+            members
+                .map(|member| member.membership.leave(expiry))
+                .collect::<Vec<_>>(),
+        );
+        if let (Err(error), _) = join(saved, left).await {
+            let (hub, id) = (self.hub_label(), self.identity());
+            tracing::info!(hub, %id, "cannot save the session; messages may be delivered again: {error}");
+        }
+    }
+}
+
+fn note_refusal(session: &Session, kind: TroubleKind, refusal: &Refusal) {
+    let (hub, id) = (session.hub_label(), session.identity());
+    metrics::refused(hub, refusal.code());
+    tracing::warn!(hub, %id, reason = %refusal, "request of a plain MQTT client refused");
+    session.note_refusal(kind, refusal);
+}

@@ -1,0 +1,201 @@
+//! Authenticates a client and attaches its session.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use roost_edge::{Departure, PlainOptions, Refusal, Secret};
+use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
+
+use super::children::Children;
+use super::mapping::OpenMethods;
+use super::publish::check_topic_name;
+use super::save::Saver;
+use super::{ConnectRequest, Connection, Transport, Will};
+use crate::command::{Commands, queueing_devices};
+use crate::filter::excerpt;
+use crate::hub::{Hub, Settings};
+use crate::kept::KeptSession;
+use crate::login::make_gateway;
+use crate::profile::{Offline, Rights};
+
+const ESCAPED_IN_MODULE_ID: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+
+fn denied(reason: impl Into<String>) -> Refusal {
+    Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason)
+}
+
+impl Connection {
+    /// Must run on the hub's runtime.
+    pub(crate) async fn open(
+        hub: Arc<Hub>,
+        device: DeviceId,
+        mut request: ConnectRequest,
+    ) -> Result<Box<Self>, Refusal> {
+        let (edge, identity) = (&hub.edge, Identity::device(device.clone()));
+        let note = |refusal: &Refusal| edge.note_claim(&identity, refusal);
+        let is_plaintext = request.transport == Transport::Plaintext;
+        if is_plaintext && !hub.refresh()?.mqtt.plaintext {
+            let refusal = denied(
+                "the hub does not allow MQTT without TLS: use port 8883, or set mqtt.plaintext",
+            );
+            note(&refusal);
+            return Err(refusal);
+        }
+        let secret = secret(&mut request).inspect_err(note)?;
+        let authenticated = edge.authenticate(device.clone(), secret).await?;
+
+        let settings = hub.refresh()?;
+        let name = authenticated.profile();
+        let active = settings.profiles.get(name);
+        let active =
+            active.ok_or_else(|| denied(format!("the device's profile {name:?} does not exist")));
+        let active = active.inspect_err(note)?;
+        let rights = Rights::new(&active.profile, &device).inspect_err(note)?;
+        let longest = Duration::from_secs(settings.mqtt.max_session_expiry_seconds.into());
+        let expiry = match active.profile.offline {
+            Offline::None => Duration::ZERO,
+            Offline::Queue | Offline::Stream => request.session_expiry.min(longest),
+        };
+        let will_delay = request
+            .will
+            .as_ref()
+            .map_or(Duration::ZERO, |will| will.delay.min(expiry));
+        let will = request
+            .will
+            .map(|will| will_event(will, !will_delay.is_zero(), &rights, &settings));
+        let module = active
+            .profile
+            .many_connections
+            .then(|| module_id(&request.client_id));
+        let options = PlainOptions {
+            client_id: module.transpose().inspect_err(note)?,
+            will: will.transpose().inspect_err(note)?,
+            peer: request.peer,
+            websocket: request.transport == Transport::WebSocket,
+            clean_start: request.clean_start,
+        };
+        if active.profile.has_children() {
+            // The profile may have got its children after the device got the profile.
+            make_gateway(edge.client(), &device).await?;
+        }
+        let session = Arc::new(edge.connect_plain(authenticated, options).await?);
+
+        let mut connection = Box::new(Self {
+            children: active
+                .profile
+                .has_children()
+                .then(|| Children::new(&active.profile)),
+            profile: Arc::clone(&active.profile),
+            rights: Arc::new(rights),
+            revoked: if is_plaintext {
+                &active.plaintext_revoked
+            } else {
+                &active.revoked
+            }
+            .child_token(),
+            hub: Arc::clone(&hub),
+            session,
+            will_delay,
+            is_resumed: false,
+            saver: None,
+            subscriptions: Vec::new(),
+            subscriber: None,
+            shared: None,
+            channels: Channels::NONE,
+            ready: VecDeque::new(),
+            replays: VecDeque::new(),
+            may_have_more: true,
+            unacknowledged: BTreeSet::new(),
+            commands: Commands::default(),
+            methods: OpenMethods::default(),
+            desired_version: 0,
+        });
+        if let Err(refusal) = connection
+            .claim_session(request.clean_start, expiry, &settings)
+            .await
+        {
+            note(&refusal);
+            connection.session.detach(Departure::Clean).await;
+            return Err(refusal);
+        }
+        Ok(connection)
+    }
+
+    async fn claim_session(
+        &mut self,
+        clean_start: bool,
+        expiry: Duration,
+        settings: &Settings,
+    ) -> Result<(), Refusal> {
+        if self.profile.offline == Offline::None {
+            return Ok(());
+        }
+        let (edge, identity) = (self.hub.edge.clone(), self.identity().clone());
+        let kept = KeptSession::new(
+            edge,
+            identity,
+            self.session.epoch().get(),
+            expiry,
+            self.can_share(),
+        );
+        let state = kept
+            .claim(clean_start, settings.mqtt.max_stream_sessions as usize)
+            .await?;
+        if !expiry.is_zero() {
+            self.saver = Some(Saver::new(kept));
+        }
+        if let Some(state) = state {
+            self.is_resumed = true;
+            self.resume(state).await?;
+        }
+        Ok(())
+    }
+}
+
+/// A password counts before a certificate.
+fn secret(request: &mut ConnectRequest) -> Result<Secret, Refusal> {
+    let password = request
+        .password
+        .take()
+        .filter(|password| !password.is_empty());
+    match (password, request.certificates.take()) {
+        (Some(password), _) => Ok(Secret::Password(password.to_vec())),
+        (None, Some(chain)) => Ok(Secret::Certificate(chain)),
+        (None, None) => Err(Refusal::new(
+            ErrorCode::IotHubUnauthorized,
+            "there is neither a password nor a certificate",
+        )),
+    }
+}
+
+fn module_id(client_id: &str) -> Result<ModuleId, Refusal> {
+    let encoded = utf8_percent_encode(client_id, ESCAPED_IN_MODULE_ID).to_string();
+    ModuleId::parse(&encoded).map_err(|error| {
+        let reason = format!(
+            "invalid client id {:?}: percent-encoded, {error}",
+            excerpt(client_id)
+        );
+        Refusal::new(ErrorCode::IotHubFormatError, reason)
+    })
+}
+
+fn will_event(
+    will: Will,
+    is_delayed: bool,
+    rights: &Rights,
+    settings: &Settings,
+) -> Result<Event, Refusal> {
+    let mut publish = will.publish;
+    check_topic_name(&publish.topic, settings)
+        .and_then(|()| rights.check_publish(&publish.topic))
+        .map_err(|refusal| {
+            Refusal::new(refusal.code(), format!("the will is refused: {refusal}"))
+        })?;
+    if queueing_devices(settings, &publish.topic).next().is_some() {
+        // No queue takes a will. With QoS 0 it reaches a connected device from the log.
+        publish.qos = 0;
+    }
+    Ok(publish.into_will(is_delayed))
+}

@@ -1,0 +1,155 @@
+//! A client's publish.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures::FutureExt as _;
+use roost_edge::Refusal;
+use roost_model::ErrorCode;
+use roost_model::plain::Publish;
+use tokio::task::JoinHandle;
+
+use super::Connection;
+use crate::command::{enqueue_commands, queueing_devices};
+use crate::filter::{check_topic, excerpt};
+use crate::hub::Settings;
+use crate::task;
+
+/// Resolves when a publish is durable, and is in the twins that its topic maps to.
+#[derive(Debug)]
+pub struct Receipt {
+    stored: roost_edge::Receipt,
+    reports: Vec<JoinHandle<()>>,
+    /// The topic of a retained message, which the log can still refuse.
+    retained_topic: Option<Box<str>>,
+}
+
+impl Connection {
+    /// Queues a publish after the earlier ones. Waits while the hub's queue is full.
+    ///
+    /// # Errors
+    /// 400004 for an invalid topic, 401002 outside the rights, 413001 for a message that is too large, 403002, 403004
+    /// and 429001 past a limit; the reason of the close when the session is over.
+    pub async fn publish(&mut self, publish: Publish) -> Result<Receipt, Refusal> {
+        let settings = self.hub.settings();
+        self.check_profile()?;
+        check_topic_name(&publish.topic, &settings)?;
+        self.rights.check_publish(&publish.topic)?;
+        let topic: Box<str> = excerpt(&publish.topic).into();
+        let retain = publish.retain;
+        let queued = self.queue(publish, &settings).await;
+        let (stored, reports) = queued.map_err(|refusal| with_topic(&topic, &refusal))?;
+        Ok(Receipt {
+            stored,
+            reports,
+            retained_topic: retain.then_some(topic),
+        })
+    }
+
+    async fn queue(
+        &mut self,
+        publish: Publish,
+        settings: &Arc<Settings>,
+    ) -> Result<(roost_edge::Receipt, Vec<JoinHandle<()>>), Refusal> {
+        let (profile, session) = (Arc::clone(&self.profile), Arc::clone(&self.session));
+        let device = &session.identity().device;
+        let child = profile
+            .children
+            .iter()
+            .find_map(|template| template.capture_for(device.as_str(), &publish.topic)?.child);
+        let sender = match child {
+            Some(child) => Box::pin(self.child_session(child)).await?,
+            None => None,
+        };
+        let sender = sender.as_ref().unwrap_or(&session);
+        let is_command =
+            publish.qos > 0 && queueing_devices(settings, &publish.topic).next().is_some();
+        if is_command {
+            let client = self.hub.edge.client();
+            let from = sender.identity().clone();
+            let enqueued =
+                enqueue_commands(client.clone(), Arc::clone(settings), from, publish.clone());
+            task::run(client, Box::pin(enqueued)).await?;
+        }
+        let is_mapped = self.methods.awaits(&publish.topic)
+            || profile
+                .reported
+                .iter()
+                .any(|reported| reported.topic.capture(&publish.topic).is_some());
+        let mapped = is_mapped.then(|| publish.clone());
+        let stored = sender.send(publish.into_event()).await?;
+        let Some(publish) = mapped else {
+            return Ok((stored, Vec::new()));
+        };
+        self.methods.answer(&publish);
+        Ok((stored, Box::pin(self.report(&publish)).await))
+    }
+
+    /// Checks that the session has not ended.
+    ///
+    /// # Errors
+    /// As [`Self::wait`].
+    pub fn check(&self) -> Result<(), Refusal> {
+        match self.session.closed().now_or_never() {
+            Some(reason) => Err(reason.into()),
+            None => self.check_profile(),
+        }
+    }
+
+    fn check_profile(&self) -> Result<(), Refusal> {
+        match self.revoked.is_cancelled() {
+            true => Err(profile_changed()),
+            false => Ok(()),
+        }
+    }
+}
+
+pub(super) fn profile_changed() -> Refusal {
+    let reason = "its profile or the setting mqtt.plaintext has changed";
+    Refusal::new(ErrorCode::IotHubUnauthorized, reason)
+}
+
+pub(super) fn check_topic_name(topic: &str, settings: &Settings) -> Result<(), Refusal> {
+    check_topic(topic).map_err(|error| {
+        let reason = format!("invalid topic {:?}: {error}", excerpt(topic));
+        Refusal::new(ErrorCode::ArgumentInvalid, reason)
+    })?;
+    check_length(topic, settings)
+}
+
+pub(super) fn check_length(topic: &str, settings: &Settings) -> Result<(), Refusal> {
+    let (bytes, limit) = (topic.len(), settings.mqtt.max_topic_bytes);
+    if bytes <= limit as usize {
+        return Ok(());
+    }
+    let reason = format!(
+        "the topic {:?} has {bytes} bytes; at most {limit} are allowed (mqtt.max_topic_bytes)",
+        excerpt(topic)
+    );
+    Err(Refusal::new(ErrorCode::IotHubQuotaExceeded, reason))
+}
+
+fn with_topic(topic: &str, refusal: &Refusal) -> Refusal {
+    Refusal::new(
+        refusal.code(),
+        format!("cannot publish to {topic:?}: {refusal}"),
+    )
+}
+
+impl Future for Receipt {
+    type Output = Result<(), Refusal>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        while let Some(report) = self.reports.last_mut() {
+            // A report notes its own failure, and the event stays.
+            let _ = ready!(Pin::new(report).poll(context));
+            self.reports.pop();
+        }
+        let stored = ready!(Pin::new(&mut self.stored).poll(context));
+        Poll::Ready(stored.map_err(|refusal| match &self.retained_topic {
+            Some(topic) => with_topic(topic, &refusal),
+            None => refusal,
+        }))
+    }
+}

@@ -1,0 +1,240 @@
+//! Topic names and topic filters (MQTT 5.0, 4.7).
+
+use std::fmt;
+
+use thiserror::Error;
+
+/// Levels of a filter. The limit bounds the depth of the trie.
+const MAX_LEVELS: usize = 200;
+
+/// A valid topic filter.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Filter(Box<str>);
+
+/// Why a string is no topic name or filter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum InvalidTopic {
+    #[error("must not be empty")]
+    Empty,
+    #[error("must not contain the character NUL")]
+    Nul,
+    #[error("must not contain the wildcards + and #")]
+    Wildcard,
+    #[error("a wildcard must fill a whole level")]
+    PartialLevel,
+    #[error("# must be the last level")]
+    HashNotLast,
+    #[error("must have at most {MAX_LEVELS} levels")]
+    TooDeep,
+}
+
+/// Checks a topic name.
+///
+/// # Errors
+/// The name is empty, or has a wildcard or NUL.
+pub fn check_topic(topic: &str) -> Result<(), InvalidTopic> {
+    match topic.bytes().find(|byte| matches!(byte, 0 | b'+' | b'#')) {
+        Some(0) => Err(InvalidTopic::Nul),
+        Some(_) => Err(InvalidTopic::Wildcard),
+        None if topic.is_empty() => Err(InvalidTopic::Empty),
+        None => Ok(()),
+    }
+}
+
+/// The beginning of a topic or filter, for messages.
+pub(crate) fn excerpt(topic: &str) -> &str {
+    topic
+        .char_indices()
+        .nth(200)
+        .map_or(topic, |(end, _)| &topic[..end])
+}
+
+impl Filter {
+    /// Parses a filter.
+    ///
+    /// # Errors
+    /// The first rule that it breaks.
+    pub fn parse(text: &str) -> Result<Self, InvalidTopic> {
+        if text.is_empty() {
+            return Err(InvalidTopic::Empty);
+        }
+        if text.contains('\0') {
+            return Err(InvalidTopic::Nul);
+        }
+        let count = text.split('/').count();
+        if count > MAX_LEVELS {
+            return Err(InvalidTopic::TooDeep);
+        }
+        for (index, level) in text.split('/').enumerate() {
+            if level == "#" && index + 1 < count {
+                return Err(InvalidTopic::HashNotLast);
+            }
+            if level.len() > 1 && level.contains(['+', '#']) {
+                return Err(InvalidTopic::PartialLevel);
+            }
+        }
+        Ok(Self(text.into()))
+    }
+
+    /// The filter as it was written.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn levels(&self) -> std::str::Split<'_, char> {
+        self.0.split('/')
+    }
+
+    /// Whether the filter matches a topic name. A leading wildcard matches no topic that begins with `$`.
+    pub fn matches(&self, topic: &str) -> bool {
+        if self.excludes_system_topic(topic) {
+            return false;
+        }
+        let mut names = topic.split('/');
+        for level in self.levels() {
+            match (level, names.next()) {
+                ("#", _) => return true,
+                ("+", Some(_)) => {}
+                (level, Some(name)) if level == name => {}
+                _ => return false,
+            }
+        }
+        names.next().is_none()
+    }
+
+    /// The filter that matches exactly the topics which both match; none if there is no such topic.
+    pub(crate) fn intersect(&self, other: &Self) -> Option<Self> {
+        if self.excludes_system_topic(&other.0) || other.excludes_system_topic(&self.0) {
+            return None;
+        }
+        let (mut left, mut right) = (self.levels(), other.levels());
+        let mut levels = Vec::new();
+        loop {
+            match (left.next(), right.next()) {
+                (None, None) => break,
+                (Some("#"), level) => {
+                    levels.extend(level.into_iter().chain(right));
+                    break;
+                }
+                (level, Some("#")) => {
+                    levels.extend(level.into_iter().chain(left));
+                    break;
+                }
+                (Some("+"), Some(level)) | (Some(level), Some("+")) => levels.push(level),
+                (Some(one), Some(another)) if one == another => levels.push(one),
+                _ => return None,
+            }
+        }
+        let text = levels.join("/");
+        (!text.is_empty()).then(|| Self(text.into()))
+    }
+
+    /// Whether this filter matches every topic that `other` matches.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.intersect(other).as_ref() == Some(other)
+    }
+
+    /// The string with which every matching topic begins.
+    pub(crate) fn prefix(&self) -> &str {
+        match self.0.find(['+', '#']) {
+            // `a/#` also matches `a`.
+            Some(index) if self.0[index..].starts_with('#') => &self.0[..index.saturating_sub(1)],
+            Some(index) => &self.0[..index],
+            None => &self.0,
+        }
+    }
+
+    fn excludes_system_topic(&self, topic: &str) -> bool {
+        topic.starts_with('$') && self.0.starts_with(['+', '#'])
+    }
+}
+
+impl fmt::Display for Filter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    fn paths(alphabet: &[&str]) -> Vec<String> {
+        let mut all: Vec<String> = alphabet.iter().map(|level| (*level).to_owned()).collect();
+        let mut longest = all.clone();
+        for _ in 0..2 {
+            let longer = longest
+                .iter()
+                .flat_map(|path| alphabet.iter().map(move |level| format!("{path}/{level}")));
+            longest = longer.collect();
+            all.extend(longest.clone());
+        }
+        all
+    }
+
+    /// Every filter of up to three levels over a small alphabet.
+    pub(crate) fn all_filters() -> Vec<Filter> {
+        let texts = paths(&["a", "$s", "", "+", "#"]);
+        texts
+            .iter()
+            .filter_map(|text| Filter::parse(text).ok())
+            .collect()
+    }
+
+    pub(crate) fn all_topics() -> Vec<String> {
+        let mut topics = paths(&["a", "b", "$s", ""]);
+        topics.retain(|topic| !topic.is_empty());
+        topics
+    }
+
+    #[test]
+    fn filters_match_as_the_standard_says() {
+        for (filter, topic, expected) in [
+            ("a/#", "a", true),
+            ("a/#", "a/b/c", true),
+            ("a/+", "a", false),
+            ("a/+", "a/", true),
+            ("+/+", "/a", true),
+            ("+", "/a", false),
+            ("#", "$roost/x", false),
+            ("+/x", "$roost/x", false),
+            ("$roost/#", "$roost/x", true),
+        ] {
+            let matches = Filter::parse(filter).unwrap().matches(topic);
+            assert_eq!(matches, expected, "{filter} {topic}");
+        }
+    }
+
+    #[test]
+    fn an_intersection_matches_what_both_filters_match() {
+        let (filters, topics) = (all_filters(), all_topics());
+        for one in &filters {
+            for another in &filters {
+                let both = one.intersect(another);
+                for topic in &topics {
+                    assert_eq!(
+                        both.as_ref().is_some_and(|both| both.matches(topic)),
+                        one.matches(topic) && another.matches(topic),
+                        "{one} {another} {topic}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn matching_topics_begin_with_the_prefix() {
+        for filter in all_filters() {
+            for topic in all_topics().iter().filter(|topic| filter.matches(topic)) {
+                assert!(topic.starts_with(filter.prefix()), "{filter} {topic}");
+            }
+        }
+    }
+
+    #[test]
+    fn invalid_filters_are_refused() {
+        assert_eq!(Filter::parse("a/#/b"), Err(InvalidTopic::HashNotLast));
+        assert_eq!(Filter::parse("a+"), Err(InvalidTopic::PartialLevel));
+        assert_eq!(Filter::parse(&"/".repeat(200)), Err(InvalidTopic::TooDeep));
+    }
+}

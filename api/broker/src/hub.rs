@@ -1,0 +1,126 @@
+//! The broker's state for one hub.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roost_edge::{Edge, Refusal};
+use roost_model::document::MqttSettings;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+use crate::profile::{Offline, Profile, list_profiles};
+use crate::tail::Tails;
+
+/// One hub at this node.
+#[derive(Debug)]
+pub(crate) struct Hub {
+    /// Pinned to the hub.
+    pub(crate) edge: Edge,
+    pub(crate) tails: Arc<Tails>,
+    settings: Mutex<Arc<Settings>>,
+}
+
+/// The hub's settings and profiles at one revision.
+#[derive(Debug, Default)]
+pub(crate) struct Settings {
+    revision: Option<u64>,
+    pub(crate) mqtt: MqttSettings,
+    pub(crate) profiles: BTreeMap<String, ActiveProfile>,
+    /// The names of the profiles that queue commands.
+    pub(crate) queueing: Vec<String>,
+}
+
+/// A profile, and the signals that end its connections.
+#[derive(Debug, Clone)]
+pub(crate) struct ActiveProfile {
+    pub(crate) profile: Arc<Profile>,
+    /// Cancelled when the profile changes.
+    pub(crate) revoked: CancellationToken,
+    /// Also cancelled when the hub stops allowing plaintext.
+    pub(crate) plaintext_revoked: CancellationToken,
+}
+
+impl Hub {
+    pub(crate) fn new(edge: Edge, lagging: Arc<Semaphore>) -> Self {
+        Self {
+            tails: Tails::new(edge.client().clone(), lagging),
+            edge,
+            settings: Mutex::default(),
+        }
+    }
+
+    /// The settings as they were read last. For the paths of single messages.
+    pub(crate) fn settings(&self) -> Arc<Settings> {
+        Arc::clone(&self.settings.lock())
+    }
+
+    /// The newest settings that this node knows. Ends the connections that they no longer allow.
+    pub(crate) fn refresh(&self) -> Result<Arc<Settings>, Refusal> {
+        let mut current = self.settings.lock();
+        let client = self.edge.client();
+        let revision = Some(client.revision());
+        if revision == current.revision {
+            return Ok(Arc::clone(&current));
+        }
+        let mqtt = client.mqtt_settings();
+        let mut profiles = BTreeMap::new();
+        let mut before = current.profiles.clone();
+        for named in list_profiles(client)? {
+            let is_unchanged = before
+                .get(&named.name)
+                .is_some_and(|old| old.profile == named.profile);
+            let kept = is_unchanged.then(|| before.remove(&named.name)).flatten();
+            let mut active = kept.unwrap_or_else(|| ActiveProfile::new(named.profile));
+            if !mqtt.plaintext {
+                active.plaintext_revoked.cancel();
+            } else if active.plaintext_revoked.is_cancelled() {
+                active.plaintext_revoked = active.revoked.child_token();
+            }
+            profiles.insert(named.name, active);
+        }
+        for changed in before.values() {
+            changed.revoked.cancel();
+        }
+        let queueing = profiles
+            .iter()
+            .filter(|(_, active)| active.profile.offline == Offline::Queue);
+        let queueing = queueing.map(|(name, _)| name.clone()).collect();
+        *current = Arc::new(Settings {
+            revision,
+            mqtt,
+            profiles,
+            queueing,
+        });
+        Ok(Arc::clone(&current))
+    }
+
+    /// Refreshes the settings at each change, until the hub is deleted.
+    pub(crate) async fn watch_settings(&self) {
+        let mut meta = self.edge.unit().cluster().meta();
+        loop {
+            if let Err(error) = self.refresh() {
+                tracing::warn!(
+                    hub = self.edge.hub_label(),
+                    "cannot read the MQTT profiles: {error}"
+                );
+            }
+            tokio::select! {
+                biased;
+                _ = self.edge.deleted() => return,
+                changed = meta.changed() => if changed.is_err() { return },
+            }
+        }
+    }
+}
+
+impl ActiveProfile {
+    fn new(profile: Arc<Profile>) -> Self {
+        let revoked = CancellationToken::new();
+        Self {
+            profile,
+            plaintext_revoked: revoked.child_token(),
+            revoked,
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! An event as a subscriber sees it.
+
+use bytes::Bytes;
+use roost_actors::StoredEvent;
+use roost_model::plain::Publish;
+use roost_model::{Event, Identity, MessageSource, PartitionId, SystemProperty, Timestamp};
+
+use crate::profile::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
+
+/// Bytes that a queued message takes beside its content.
+const OVERHEAD_BYTES: usize = 256;
+/// Bytes of the longest string in a packet (MQTT 5.0, 1.5.4).
+const MAX_STRING_BYTES: usize = 65_535;
+
+/// A message in the log.
+#[derive(Debug)]
+pub(crate) struct Message {
+    pub(crate) partition: PartitionId,
+    pub(crate) sequence: u64,
+    pub(crate) sender: Identity,
+    pub(crate) publish: Publish,
+}
+
+impl Message {
+    /// None for a record that cannot be read. The payload shares the buffer of the event's batch.
+    pub(crate) fn of(partition: PartitionId, event: &StoredEvent) -> Option<Self> {
+        let record = &event.record;
+        let sender = record.identity().ok()?;
+        let publish = match Publish::of(record) {
+            Some(publish) => publish,
+            None => to_publish(hub_topic(record.source(), &sender), record.event().ok()?),
+        };
+        Some(Self {
+            partition,
+            sequence: event.sequence.get(),
+            sender,
+            publish,
+        })
+    }
+
+    /// Copies the payload, so that a waiting message does not keep its whole batch in memory.
+    pub(crate) fn detached(mut self) -> Self {
+        self.publish.payload = Bytes::copy_from_slice(&self.publish.payload);
+        self
+    }
+
+    pub(crate) fn size(&self) -> usize {
+        let publish = &self.publish;
+        let properties = publish
+            .user_properties
+            .iter()
+            .map(|(name, value)| name.len() + value.len());
+        OVERHEAD_BYTES
+            + publish.topic.len()
+            + publish.payload.len()
+            + properties.sum::<usize>()
+            + publish.correlation_data.as_ref().map_or(0, Bytes::len)
+            + publish.response_topic.as_ref().map_or(0, String::len)
+            + publish.content_type.as_ref().map_or(0, String::len)
+    }
+}
+
+pub(crate) fn is_expired(publish: &Publish, now: Timestamp) -> bool {
+    publish.expires_at.is_some_and(|at| at <= now)
+}
+
+/// The topic of an event that no plain client has published.
+fn hub_topic(source: MessageSource, sender: &Identity) -> String {
+    let mut id = topic_level(sender.device.as_str());
+    if let Some(module) = &sender.module {
+        id = format!("{id}/modules/{}", topic_level(module.as_str()));
+    }
+    match source {
+        MessageSource::Telemetry => format!("{TELEMETRY_LEVEL}/{id}/messages/events"),
+        source => format!("{HUB_EVENTS_LEVEL}/events/{}/{id}", source.name()),
+    }
+}
+
+/// Percent-encodes what cannot stand in a level of a topic.
+pub(crate) fn topic_level(name: &str) -> String {
+    let escapes = [("/", "%2F"), ("+", "%2B"), ("#", "%23"), ("\0", "%00")];
+    escapes
+        .iter()
+        .fold(name.to_owned(), |name, (from, to)| name.replace(from, to))
+}
+
+/// An event as a message of QoS 1. Properties that MQTT cannot carry are left out.
+pub(crate) fn to_publish(topic: String, event: Event) -> Publish {
+    let fits = |text: &str| text.len() <= MAX_STRING_BYTES && !text.contains('\0');
+    let content_type = event.system_property(SystemProperty::ContentType);
+    let content_type = content_type.filter(|text| fits(text)).map(str::to_owned);
+    let properties = event.properties.into_iter();
+    let properties = properties.map(|(name, value)| (name, value.unwrap_or_default()));
+    Publish {
+        topic,
+        qos: 1,
+        payload: event.body,
+        content_type,
+        user_properties: properties
+            .filter(|(name, value)| fits(name) && fits(value))
+            .collect(),
+        ..Publish::default()
+    }
+}

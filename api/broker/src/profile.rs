@@ -1,0 +1,117 @@
+//! Profiles: the topics that a device may use, and how they map to its twin, methods and children.
+
+mod built_in;
+mod parse;
+mod rights;
+mod store;
+
+use roost_model::DeviceId;
+use serde_json::Value;
+
+pub use self::parse::InvalidProfile;
+pub use self::rights::Rights;
+pub(crate) use self::rights::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
+pub use self::store::{NamedProfile, delete_profile, get_profile, list_profiles, put_profile};
+use crate::template::{CHILD, Template};
+
+/// A valid profile.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Profile {
+    /// The JSON object that it was parsed from.
+    source: Value,
+    pub(crate) publish: Vec<Template>,
+    pub(crate) subscribe: Vec<Template>,
+    pub(crate) many_connections: bool,
+    pub(crate) offline: Offline,
+    pub(crate) commands: Vec<Template>,
+    pub(crate) upgrade_qos: bool,
+    pub(crate) reported: Vec<Reported>,
+    pub(crate) desired: Vec<Template>,
+    pub(crate) methods: Vec<Methods>,
+    pub(crate) children: Vec<Template>,
+    pub(crate) create_children: bool,
+}
+
+/// What the hub keeps of a session while its client is offline.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Offline {
+    #[default]
+    None,
+    /// Its filters; commands wait in the device's queue.
+    Queue,
+    /// Its filters, and a cursor in each partition.
+    Stream,
+}
+
+/// A topic whose payloads are merged into the reported properties.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Reported {
+    pub(crate) topic: Template,
+    /// Property names from the root; empty for the root itself.
+    pub(crate) path: Vec<String>,
+}
+
+/// The topics of direct methods.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Methods {
+    pub(crate) request: Template,
+    pub(crate) response: Template,
+}
+
+impl Profile {
+    /// The profile as it was written.
+    pub fn to_json(&self) -> &Value {
+        &self.source
+    }
+
+    /// Whether its devices are gateways, and so have to be Edge devices.
+    pub fn has_children(&self) -> bool {
+        !self.children.is_empty()
+    }
+
+    /// Describes what a device's topic is mapped to.
+    pub fn mappings(&self, device: &DeviceId, topic: &str) -> Vec<String> {
+        let mut mappings = Vec::new();
+        let mut describe = |template: &Template, what: &str| {
+            if let Some(captures) = template.capture_for(device.as_str(), topic) {
+                mappings.push(format!(
+                    "{what} of {}",
+                    captures.child.unwrap_or(device.as_str())
+                ));
+            }
+        };
+        for template in &self.children {
+            describe(template, "an event");
+        }
+        for reported in &self.reported {
+            let path: String = reported
+                .path
+                .iter()
+                .map(|name| format!(".{name}"))
+                .collect();
+            describe(&reported.topic, &format!("properties.reported{path}"));
+        }
+        for template in &self.desired {
+            describe(template, "properties.desired");
+        }
+        for methods in &self.methods {
+            describe(&methods.request, "a method request");
+            describe(&methods.response, "a method response");
+        }
+        for template in &self.commands {
+            describe(template, "a command in the queue");
+        }
+        mappings
+    }
+
+    /// The templates of the topics on which the hub sends desired properties and method requests.
+    pub(crate) fn outbound_mappings(&self) -> impl Iterator<Item = &Template> {
+        let requests = self.methods.iter().map(|methods| &methods.request);
+        self.desired.iter().chain(requests)
+    }
+
+    /// Whether the hub sends anything to children.
+    pub(crate) fn delivers_to_children(&self) -> bool {
+        self.outbound_mappings().any(|template| template.has(CHILD))
+    }
+}

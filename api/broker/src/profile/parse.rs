@@ -1,0 +1,327 @@
+//! Reads and checks the JSON of a profile.
+
+use roost_model::nearest::{Reach, nearest};
+use serde::Deserialize;
+use serde_json::Value;
+use thiserror::Error;
+
+use super::{Methods, Offline, Profile, Reported};
+use crate::template::{CHILD, DEVICE, METHOD, RID, Template};
+
+/// Entries of one list. Each publish is compared with all of them.
+const MAX_ENTRIES: usize = 100;
+const MAX_TEMPLATE_BYTES: usize = 1024;
+
+const FIELDS: [&str; 12] = [
+    "description",
+    "publish",
+    "subscribe",
+    "connections",
+    "offline",
+    "commands",
+    "upgradeQos",
+    "reported",
+    "desired",
+    "methods",
+    "children",
+    "createChildren",
+];
+
+/// Why JSON is no profile.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("invalid profile: {field}: {problem}")]
+pub struct InvalidProfile {
+    field: String,
+    problem: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with `topic` and `path`")]
+struct ReportedJson {
+    topic: String,
+    #[serde(default)]
+    path: String,
+}
+
+#[derive(Deserialize)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "an object with `request` and `response`"
+)]
+struct MethodsJson {
+    request: String,
+    response: String,
+}
+
+fn invalid(field: &str, problem: impl Into<String>) -> InvalidProfile {
+    InvalidProfile {
+        field: field.to_owned(),
+        problem: problem.into(),
+    }
+}
+
+impl Profile {
+    /// Parses and checks a profile.
+    ///
+    /// # Errors
+    /// The first field that is unknown or invalid.
+    pub fn from_json(source: Value) -> Result<Self, InvalidProfile> {
+        let Some(fields) = source.as_object() else {
+            return Err(invalid("the document", "must be a JSON object"));
+        };
+        let mut profile = Self::default();
+        for (name, value) in fields {
+            profile
+                .set(name, value)
+                .map_err(|problem| invalid(name, problem))?;
+        }
+        profile.check_combinations()?;
+        profile.check_mappings()?;
+        profile.source = source;
+        Ok(profile)
+    }
+
+    fn set(&mut self, name: &str, value: &Value) -> Result<(), String> {
+        let templates = |allowed| list(value, |entry| template(&read::<String>(entry)?, allowed));
+        match name {
+            "description" => drop(read::<String>(value)?),
+            "publish" => self.publish = templates(&[DEVICE][..])?,
+            "subscribe" => self.subscribe = templates(&[DEVICE][..])?,
+            "commands" => self.commands = templates(&[DEVICE][..])?,
+            "children" => self.children = templates(&[DEVICE, CHILD][..])?,
+            "desired" => self.desired = templates(&[DEVICE, CHILD][..])?,
+            "reported" => self.reported = list(value, reported)?,
+            "methods" => self.methods = list(value, methods)?,
+            "upgradeQos" => self.upgrade_qos = read(value)?,
+            "createChildren" => self.create_children = read(value)?,
+            "connections" => {
+                self.many_connections = choice(value, &[("one", false), ("many", true)])?
+            }
+            "offline" => {
+                let choices = [
+                    ("none", Offline::None),
+                    ("queue", Offline::Queue),
+                    ("stream", Offline::Stream),
+                ];
+                self.offline = choice(value, &choices)?;
+            }
+            _ => {
+                return Err(match nearest(name, FIELDS, Reach::Related) {
+                    Some(meant) => format!("unknown field; did you mean {meant:?}?"),
+                    None => format!("unknown field: expected {}", FIELDS.join(", ")),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn check_combinations(&self) -> Result<(), InvalidProfile> {
+        let queues = self.offline == Offline::Queue;
+        if !queues && !self.commands.is_empty() {
+            return Err(invalid("commands", "requires \"offline\": \"queue\""));
+        }
+        if self.create_children && self.children.is_empty() {
+            return Err(invalid(
+                "createChildren",
+                "requires a template in \"children\"",
+            ));
+        }
+        let needs_one_connection = [
+            ("offline", queues),
+            ("reported", !self.reported.is_empty()),
+            ("desired", !self.desired.is_empty()),
+            ("methods", !self.methods.is_empty()),
+            ("children", !self.children.is_empty()),
+        ];
+        match needs_one_connection.iter().find(|(_, is_used)| *is_used) {
+            Some((field, _)) if self.many_connections => Err(invalid(
+                field,
+                "requires \"connections\": \"one\", since a device has one queue and one twin",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_mappings(&self) -> Result<(), InvalidProfile> {
+        let publish = ("publish", self.publish.as_slice());
+        let subscribe = ("subscribe", self.subscribe.as_slice());
+        for command in &self.commands {
+            self.check_mapping("commands", command, subscribe)?;
+            require(command, DEVICE).map_err(|problem| invalid("commands", problem))?;
+        }
+        for children in &self.children {
+            self.check_mapping("children", children, publish)?;
+            require(children, CHILD).map_err(|problem| invalid("children", problem))?;
+        }
+        for desired in &self.desired {
+            self.check_mapping("desired", desired, subscribe)?;
+            refuse_wildcards(desired).map_err(|problem| invalid("desired", problem))?;
+        }
+        for reported in &self.reported {
+            self.check_mapping("reported", &reported.topic, publish)?;
+        }
+        for methods in &self.methods {
+            self.check_mapping("methods", &methods.request, subscribe)?;
+            self.check_mapping("methods", &methods.response, publish)?;
+        }
+        Ok(())
+    }
+
+    fn check_mapping(
+        &self,
+        field: &str,
+        template: &Template,
+        (rights_field, rights): (&str, &[Template]),
+    ) -> Result<(), InvalidProfile> {
+        let text = template.as_str();
+        if template.has(CHILD) && self.children.is_empty() {
+            let problem = format!("{CHILD} in {text:?} requires a template in \"children\"");
+            return Err(invalid(field, problem));
+        }
+        // The placeholder stands for itself: no literal level equals it.
+        let filter = |template: &Template| template.filter(&[(DEVICE, DEVICE)]);
+        let is_covered = filter(template).is_some_and(|mapped| {
+            rights
+                .iter()
+                .filter_map(filter)
+                .any(|right| right.covers(&mapped))
+        });
+        if is_covered {
+            return Ok(());
+        }
+        let problem = format!("{text:?} must lie within one template of {rights_field:?}");
+        Err(invalid(field, problem))
+    }
+}
+
+fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, String> {
+    T::deserialize(value).map_err(|error| error.to_string())
+}
+
+/// Reads an array, or a single entry in its place.
+fn list<T>(value: &Value, entry: impl Fn(&Value) -> Result<T, String>) -> Result<Vec<T>, String> {
+    match value {
+        Value::Array(entries) if entries.len() > MAX_ENTRIES => Err(format!(
+            "has {} entries; at most {MAX_ENTRIES} are allowed",
+            entries.len()
+        )),
+        Value::Array(entries) => entries.iter().map(entry).collect(),
+        single => Ok(vec![entry(single)?]),
+    }
+}
+
+fn choice<T: Copy>(value: &Value, choices: &[(&str, T)]) -> Result<T, String> {
+    let found = choices
+        .iter()
+        .find(|(name, _)| value.as_str() == Some(*name));
+    found.map(|(_, chosen)| *chosen).ok_or_else(|| {
+        let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
+        format!("unknown value {value}: expected {}", names.join(", "))
+    })
+}
+
+fn template(text: &str, allowed: &[&str]) -> Result<Template, String> {
+    if text.len() > MAX_TEMPLATE_BYTES {
+        let bytes = text.len();
+        return Err(format!(
+            "a topic has {bytes} bytes; at most {MAX_TEMPLATE_BYTES} are allowed"
+        ));
+    }
+    Template::parse(text, allowed)
+}
+
+fn require(template: &Template, placeholder: &str) -> Result<(), String> {
+    match template.has(placeholder) {
+        true => Ok(()),
+        false => Err(format!(
+            "{:?} must contain {placeholder}",
+            template.as_str()
+        )),
+    }
+}
+
+fn refuse_wildcards(template: &Template) -> Result<(), String> {
+    match template.has_wildcard() {
+        true => Err(format!("{:?} must not contain + or #", template.as_str())),
+        false => Ok(()),
+    }
+}
+
+fn reported(value: &Value) -> Result<Reported, String> {
+    let ReportedJson { topic, path } = read(value)?;
+    let names: Vec<String> = match path.as_str() {
+        "" => Vec::new(),
+        path => path.split('.').map(str::to_owned).collect(),
+    };
+    let is_forbidden = |character: char| character.is_control() || matches!(character, '$' | ' ');
+    if names
+        .iter()
+        .any(|name| name.is_empty() || name.contains(is_forbidden))
+    {
+        return Err(format!(
+            "invalid path {path:?}: must be property names without $ and spaces, joined by dots"
+        ));
+    }
+    Ok(Reported {
+        topic: template(&topic, &[DEVICE, CHILD])?,
+        path: names,
+    })
+}
+
+fn methods(value: &Value) -> Result<Methods, String> {
+    let json: MethodsJson = read(value)?;
+    let allowed = [DEVICE, CHILD, METHOD, RID];
+    let request = template(&json.request, &allowed)?;
+    let response = template(&json.response, &allowed)?;
+    refuse_wildcards(&request)?;
+    refuse_wildcards(&response)?;
+    require(&request, METHOD)?;
+    for placeholder in [CHILD, RID].into_iter().filter(|name| response.has(name)) {
+        require(&request, placeholder)?;
+    }
+    Ok(Methods { request, response })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_error_names_the_field_and_the_cause() {
+        for (profile, expected) in [
+            (
+                json!({"publsh": []}),
+                "publsh: unknown field; did you mean \"publish\"?",
+            ),
+            (
+                json!({"publish": ["a/#/b"]}),
+                "publish: invalid topic \"a/#/b\": # must be the last",
+            ),
+            (
+                json!({"subscribe": ["{client}"]}),
+                "subscribe: unknown placeholder",
+            ),
+            (
+                json!({"offline": "disk"}),
+                "offline: unknown value \"disk\"",
+            ),
+            (
+                json!({"subscribe": ["a/x"], "desired": "a/{device}"}),
+                "desired: \"a/{device}\" must lie within",
+            ),
+            (
+                json!({"publish": ["#"], "children": ["a/+"]}),
+                "must contain {child}",
+            ),
+            (
+                json!({"connections": "many", "offline": "queue"}),
+                "offline: requires",
+            ),
+        ] {
+            let error = Profile::from_json(profile).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

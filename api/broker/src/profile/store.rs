@@ -1,0 +1,165 @@
+//! A hub's profiles, as documents of the meta group.
+
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+use roost_actors::HubClient;
+use roost_edge::Refusal;
+use roost_model::document::{Document, DocumentKind, InvalidDocument};
+use roost_model::{ETag, ErrorCode, Precondition};
+
+use super::Profile;
+use super::built_in::BUILT_IN;
+
+const MAX_NAME_CHARS: usize = 64;
+/// The command line's word for no profile.
+const RESERVED_NAME: &str = "none";
+
+/// A profile of a hub.
+#[derive(Debug, Clone)]
+pub struct NamedProfile {
+    pub name: String,
+    pub profile: Arc<Profile>,
+    /// None for a built-in profile.
+    pub etag: Option<ETag>,
+}
+
+/// The JSON of a profile.
+#[derive(Debug, Clone, Encode, Decode)]
+struct StoredProfile(String);
+
+impl Document for StoredProfile {
+    const KIND: DocumentKind = DocumentKind::Profile;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        self.parse().map(drop).map_err(InvalidDocument::Content)
+    }
+}
+
+impl StoredProfile {
+    fn parse(&self) -> Result<Profile, String> {
+        let json = serde_json::from_str(&self.0).map_err(|error| error.to_string())?;
+        Profile::from_json(json).map_err(|error| error.to_string())
+    }
+
+    fn named(&self, name: &str, etag: ETag) -> Result<NamedProfile, Refusal> {
+        let damaged = |error| {
+            Refusal::new(
+                ErrorCode::ServerError,
+                format!("cannot read the profile {name:?}: {error}"),
+            )
+        };
+        Ok(NamedProfile {
+            name: name.to_owned(),
+            profile: Arc::new(self.parse().map_err(damaged)?),
+            etag: Some(etag),
+        })
+    }
+}
+
+fn built_in((name, profile): (&String, &Arc<Profile>)) -> NamedProfile {
+    NamedProfile {
+        name: name.clone(),
+        profile: Arc::clone(profile),
+        etag: None,
+    }
+}
+
+fn invalid(reason: String) -> Refusal {
+    Refusal::new(ErrorCode::ArgumentInvalid, reason)
+}
+
+/// All profiles by name, the built-in ones included, as this node knows them.
+///
+/// # Errors
+/// 500001 when a stored one cannot be read.
+pub fn list_profiles(client: &HubClient) -> Result<Vec<NamedProfile>, Refusal> {
+    let mut profiles: Vec<_> = BUILT_IN.iter().map(built_in).collect();
+    for (name, stored, etag) in client.documents::<StoredProfile>()? {
+        profiles.push(stored.named(&name, etag)?);
+    }
+    profiles.sort_by(|one, another| one.name.cmp(&another.name));
+    Ok(profiles)
+}
+
+/// One profile, as this node knows it.
+///
+/// # Errors
+/// As [`list_profiles`].
+pub fn get_profile(client: &HubClient, name: &str) -> Result<Option<NamedProfile>, Refusal> {
+    if let Some(found) = BUILT_IN.get_key_value(name) {
+        return Ok(Some(built_in(found)));
+    }
+    let stored = client.document::<StoredProfile>(name)?;
+    stored
+        .map(|(stored, etag)| stored.named(name, etag))
+        .transpose()
+}
+
+/// Creates or replaces a profile. All nodes have it when this returns.
+///
+/// # Errors
+/// 400004 for an invalid or built-in name and past `mqtt.max_profiles`, 412001 when the precondition fails.
+pub async fn put_profile(
+    client: &HubClient,
+    name: &str,
+    profile: &Profile,
+    precondition: Precondition,
+) -> Result<(), Refusal> {
+    let is_allowed =
+        |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '.' | '_');
+    if !(1..=MAX_NAME_CHARS).contains(&name.len())
+        || !name.chars().all(is_allowed)
+        || name == RESERVED_NAME
+    {
+        let name: String = name.chars().take(2 * MAX_NAME_CHARS).collect();
+        return Err(invalid(format!(
+            "invalid profile name {name:?}: must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9, `-._`, and not {RESERVED_NAME:?}"
+        )));
+    }
+    refuse_built_in(name)?;
+    let limit = client.mqtt_settings().max_profiles as usize;
+    let stored = client.documents::<StoredProfile>()?;
+    if stored.len() >= limit && stored.iter().all(|(other, ..)| other != name) {
+        return Err(invalid(format!(
+            "the hub has {limit} profiles already (mqtt.max_profiles): delete one"
+        )));
+    }
+    let document = StoredProfile(profile.to_json().to_string());
+    client
+        .update_document(name, precondition, |_| Ok(Some(document.clone())))
+        .await?;
+    Ok(())
+}
+
+/// Deletes a profile.
+///
+/// # Errors
+/// 400004 for a profile that is built in or in use, 412001 when the precondition fails.
+pub async fn delete_profile(
+    client: &HubClient,
+    name: &str,
+    precondition: Precondition,
+) -> Result<(), Refusal> {
+    refuse_built_in(name)?;
+    let devices = client.profile_use(name).await?;
+    if devices > 0 {
+        return Err(invalid(format!(
+            "the profile {name:?} is in use (devices: {devices}): give them another profile first"
+        )));
+    }
+    client
+        .update_document::<StoredProfile>(name, precondition, |_| Ok(None))
+        .await?;
+    Ok(())
+}
+
+fn refuse_built_in(name: &str) -> Result<(), Refusal> {
+    match BUILT_IN.contains_key(name) {
+        true => Err(invalid(format!(
+            "the profile {name:?} is built in: make a copy under another name"
+        ))),
+        false => Ok(()),
+    }
+}

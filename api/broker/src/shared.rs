@@ -1,0 +1,199 @@
+//! Shared subscriptions: each partition is leased to one member, which keeps every publisher's order.
+//!
+//! The state of a group is one entry in a partition. Each member updates it once a second by compare-and-set: it
+//! renews its leases, stores its cursors, and takes or releases partitions.
+
+mod group;
+mod reader;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_edge::{Edge, Refusal};
+use roost_model::kv::{Key, Keyspace};
+use roost_model::{Identity, PartitionId, Timestamp};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+use self::group::{Assignment, Group, LEASE_DURATION, Member, Report};
+use self::reader::PartitionReader;
+pub(crate) use self::reader::{SharedMessage, Ticket};
+use crate::entry::{self, StoredEntry};
+use crate::filter::Filter;
+
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The first byte of a group's key.
+pub(crate) const GROUP_TAG: u8 = b'g';
+
+/// A connection's part in a shared subscription. Dropping it ends the membership.
+#[derive(Debug)]
+pub(crate) struct Membership {
+    /// Takes the time for which the member stays in the group.
+    leave: oneshot::Sender<Duration>,
+    task: JoinHandle<()>,
+}
+
+/// What a connection joins, and as whom.
+#[derive(Debug)]
+pub(crate) struct Join {
+    /// `$share/NAME/FILTER`.
+    pub(crate) name: Arc<str>,
+    pub(crate) filter: Filter,
+    pub(crate) identity: Identity,
+    pub(crate) epoch: u64,
+    pub(crate) session_expiry: Duration,
+    pub(crate) messages: mpsc::Sender<SharedMessage>,
+}
+
+struct Participant {
+    edge: Edge,
+    join: Arc<Join>,
+    member: Member,
+    entry: StoredEntry,
+    /// The ends of the partitions when the member joined.
+    began_at: Vec<u64>,
+    readers: BTreeMap<usize, PartitionReader>,
+}
+
+impl Membership {
+    /// Joins a group; a new one begins at `ends`. Must run on the hub's runtime.
+    pub(crate) async fn join(edge: Edge, join: Join, ends: &[u64]) -> Result<Self, Refusal> {
+        let member = Member {
+            name: join.identity.to_string(),
+            epoch: join.epoch,
+            session_expiry: join.session_expiry,
+        };
+        let entry = group_entry(&edge, &join.name);
+        let joined = entry.update(|group: Option<Group>| {
+            let mut group = group.unwrap_or_default();
+            group.join(&member, ends, edge.now());
+            Ok((Some(group), ()))
+        });
+        joined.await?;
+        let participant = Participant {
+            edge,
+            join: Arc::new(join),
+            member,
+            entry,
+            began_at: ends.to_vec(),
+            readers: BTreeMap::new(),
+        };
+        let (leave, leaving) = oneshot::channel();
+        let task = tokio::spawn(participant.run(leaving));
+        Ok(Self { leave, task })
+    }
+
+    /// Hands the partitions back. The group keeps its cursors for `session_expiry` at least.
+    pub(crate) async fn leave(self, session_expiry: Duration) {
+        let _ = self.leave.send(session_expiry);
+        let _ = self.task.await;
+    }
+}
+
+impl Participant {
+    async fn run(mut self, mut leaving: oneshot::Receiver<Duration>) {
+        let mut renewed_at = Instant::now();
+        let expiry = loop {
+            let started_at = Instant::now();
+            match timeout(LEASE_DURATION / 2, self.renew()).await {
+                Ok(Ok(())) => renewed_at = started_at,
+                // Others may hold the partitions soon.
+                _ if renewed_at.elapsed() >= LEASE_DURATION / 2 => self.readers.clear(),
+                _ => {}
+            }
+            tokio::select! {
+                biased;
+                expiry = &mut leaving => break expiry.unwrap_or(self.member.session_expiry),
+                () = sleep(RENEWAL_INTERVAL) => {}
+            }
+        };
+        self.member.session_expiry = expiry;
+        let reports = self.reports();
+        self.readers.clear();
+        if let Err(error) = leave(&self.edge, &self.entry, &self.member, &reports).await {
+            tracing::debug!(%error, "cannot leave a shared subscription; its leases will expire");
+        }
+    }
+
+    fn reports(&self) -> Vec<Report> {
+        self.readers.values().map(PartitionReader::report).collect()
+    }
+
+    async fn renew(&mut self) -> Result<(), Refusal> {
+        let reports = self.reports();
+        let renewed = self.entry.update(|group: Option<Group>| {
+            let mut group = group.unwrap_or_default();
+            if group.has_no_cursors() {
+                // The group was removed while this member was cut off.
+                group.join(&self.member, &self.began_at, self.edge.now());
+            }
+            let assignments = group.renew(&self.member, &reports, self.edge.now());
+            Ok((Some(group), assignments))
+        });
+        let assignments: Vec<Assignment> = renewed.await?;
+        for released in reports.iter().filter(|report| report.releases) {
+            self.readers.remove(&released.partition);
+        }
+        self.readers
+            .retain(|partition, _| assignments.iter().any(|held| held.partition == *partition));
+        for held in assignments {
+            let reader = self.readers.entry(held.partition).or_insert_with(|| {
+                let partition = PartitionId(held.partition as u16);
+                PartitionReader::start(self.edge.client(), &self.join, partition, held.cursor)
+            });
+            if held.is_surplus {
+                reader.stop();
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Takes a session out of a group that it is not connected to.
+pub(crate) async fn forget(
+    edge: &Edge,
+    name: &str,
+    identity: &Identity,
+    epoch: u64,
+) -> Result<(), Refusal> {
+    let member = Member {
+        name: identity.to_string(),
+        epoch,
+        session_expiry: Duration::ZERO,
+    };
+    leave(edge, &group_entry(edge, name), &member, &[]).await
+}
+
+async fn leave(
+    edge: &Edge,
+    entry: &StoredEntry,
+    member: &Member,
+    reports: &[Report],
+) -> Result<(), Refusal> {
+    let left = entry.update(|mut group: Option<Group>| {
+        let now = edge.now();
+        if let Some(group) = &mut group {
+            group.leave(member, reports, now);
+        }
+        Ok((group.filter(|group| !group.is_expired(now)), ()))
+    });
+    left.await
+}
+
+/// Whether the bytes are those of a group in which no session is left.
+pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
+    entry::decode::<Group>(value).is_ok_and(|group| group.is_expired(now))
+}
+
+fn group_entry(edge: &Edge, name: &str) -> StoredEntry {
+    // A filter can be longer than a key.
+    let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
+    let key = Key::new(
+        Keyspace::SharedSubscription,
+        [&[GROUP_TAG][..], digest.as_ref()].concat(),
+    );
+    // Only an id chooses a partition.
+    StoredEntry::named(edge.client(), &format!("{:x}", digest.as_ref()[0]), key)
+}

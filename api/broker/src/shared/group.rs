@@ -1,0 +1,240 @@
+//! The rules by which the members of a shared subscription divide the partitions. Without I/O and clock.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_model::Timestamp;
+
+/// A member that has not renewed for this long loses its partitions.
+pub(super) const LEASE_DURATION: Duration = Duration::from_secs(6);
+
+/// The stored state of a shared subscription.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub(super) struct Group {
+    /// By the identity of the session.
+    members: BTreeMap<String, Membership>,
+    /// By partition.
+    leases: Vec<Lease>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+struct Membership {
+    /// Tells the connections of one identity apart; the newest has the highest.
+    epoch: u64,
+    online_until: Timestamp,
+    /// The end of the member's session if it does not come back.
+    kept_until: Timestamp,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+struct Lease {
+    /// The first event that is not acknowledged.
+    cursor: u64,
+    holder: Option<String>,
+}
+
+/// A connection that takes part.
+#[derive(Debug, Clone)]
+pub(super) struct Member {
+    pub(super) name: String,
+    pub(super) epoch: u64,
+    pub(super) session_expiry: Duration,
+}
+
+/// A member's report about a partition that it holds.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Report {
+    pub(super) partition: usize,
+    pub(super) cursor: u64,
+    /// The member has stopped reading, and gives the partition up.
+    pub(super) releases: bool,
+}
+
+/// A partition that a member holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Assignment {
+    pub(super) partition: usize,
+    pub(super) cursor: u64,
+    /// The member holds more than its share, and is to release this one.
+    pub(super) is_surplus: bool,
+}
+
+impl Group {
+    /// Whether no member's session is left.
+    pub(super) fn is_expired(&self, now: Timestamp) -> bool {
+        self.members.values().all(|member| member.kept_until <= now)
+    }
+
+    pub(super) fn has_no_cursors(&self) -> bool {
+        self.leases.is_empty()
+    }
+
+    /// Adds a member. A group without members begins at `ends`, the ends of the partitions.
+    pub(super) fn join(&mut self, member: &Member, ends: &[u64], now: Timestamp) {
+        if self.is_expired(now) {
+            let lease = |end: &u64| Lease {
+                cursor: *end,
+                holder: None,
+            };
+            self.leases = ends.iter().map(lease).collect();
+        }
+        self.touch(member, now);
+    }
+
+    /// Renews a member's leases, stores its cursors, and gives it free partitions up to its share.
+    pub(super) fn renew(
+        &mut self,
+        member: &Member,
+        reports: &[Report],
+        now: Timestamp,
+    ) -> Vec<Assignment> {
+        if !self.touch(member, now) {
+            return Vec::new();
+        }
+        self.record(member, reports);
+        self.members.retain(|_, member| member.kept_until > now);
+        let online = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.online_until > now);
+        let online: Vec<&String> = online.map(|(name, _)| name).collect();
+        for lease in &mut self.leases {
+            lease.holder.take_if(|holder| !online.contains(&&*holder));
+        }
+        let rank = online
+            .iter()
+            .position(|name| **name == member.name)
+            .unwrap_or_default();
+        let (partitions, members) = (self.leases.len(), online.len().max(1));
+        let share = partitions / members + usize::from(rank < partitions % members);
+        let held = self
+            .leases
+            .iter()
+            .filter(|lease| lease.is_held_by(member))
+            .count();
+        let free = self
+            .leases
+            .iter_mut()
+            .filter(|lease| lease.holder.is_none());
+        for lease in free.take(share.saturating_sub(held)) {
+            lease.holder = Some(member.name.clone());
+        }
+        let held = self
+            .leases
+            .iter()
+            .enumerate()
+            .filter(|(_, lease)| lease.is_held_by(member));
+        let assign = |(index, (partition, lease)): (usize, (usize, &Lease))| Assignment {
+            partition,
+            cursor: lease.cursor,
+            is_surplus: index >= share,
+        };
+        held.enumerate().map(assign).collect()
+    }
+
+    /// Stores a member's last cursors and frees its partitions. It stays a member for its `session_expiry`.
+    pub(super) fn leave(&mut self, member: &Member, reports: &[Report], now: Timestamp) {
+        let known = self.members.get_mut(&member.name);
+        let Some(known) = known.filter(|known| known.epoch <= member.epoch) else {
+            return;
+        };
+        known.online_until = now;
+        known.kept_until = now.saturating_add(member.session_expiry);
+        self.members.retain(|_, member| member.kept_until > now);
+        self.record(member, reports);
+        for lease in &mut self.leases {
+            lease.holder.take_if(|holder| *holder == member.name);
+        }
+    }
+
+    /// Notes that a member is online. False if a newer connection has its name.
+    fn touch(&mut self, member: &Member, now: Timestamp) -> bool {
+        let known = self.members.get(&member.name);
+        if known.is_some_and(|known| known.epoch > member.epoch && known.online_until > now) {
+            return false;
+        }
+        let online_until = now.saturating_add(LEASE_DURATION);
+        let membership = Membership {
+            epoch: member.epoch,
+            online_until,
+            kept_until: online_until.saturating_add(member.session_expiry),
+        };
+        self.members.insert(member.name.clone(), membership);
+        true
+    }
+
+    fn record(&mut self, member: &Member, reports: &[Report]) {
+        for report in reports {
+            let lease = self.leases.get_mut(report.partition);
+            if let Some(lease) = lease.filter(|lease| lease.is_held_by(member)) {
+                lease.cursor = report.cursor;
+                lease.holder.take_if(|_| report.releases);
+            }
+        }
+    }
+}
+
+impl Lease {
+    fn is_held_by(&self, member: &Member) -> bool {
+        self.holder.as_ref() == Some(&member.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(name: &str) -> Member {
+        Member {
+            name: name.to_owned(),
+            epoch: 1,
+            session_expiry: Duration::ZERO,
+        }
+    }
+
+    fn report(partition: usize, cursor: u64, releases: bool) -> Report {
+        Report {
+            partition,
+            cursor,
+            releases,
+        }
+    }
+
+    #[test]
+    fn a_partition_moves_only_when_it_is_released_or_its_lease_has_expired() {
+        let (a, b, at) = (member("a"), member("b"), Timestamp::from_secs);
+        let mut group = Group::default();
+        group.join(&a, &[10, 20], at(1));
+        assert_eq!(group.renew(&a, &[], at(1)).len(), 2);
+        group.join(&b, &[99, 99], at(2));
+        assert_eq!(group.renew(&b, &[], at(2)), []);
+        assert!(group.renew(&a, &[report(0, 11, false)], at(2))[1].is_surplus);
+        assert_eq!(group.renew(&a, &[report(1, 25, true)], at(3)).len(), 1);
+        assert_eq!(group.renew(&b, &[], at(4))[0].cursor, 25);
+
+        let cursors: Vec<_> = group
+            .renew(&b, &[], at(9))
+            .iter()
+            .map(|held| held.cursor)
+            .collect();
+        assert_eq!(cursors, [11, 25]);
+        // The late report of the former holder moves no cursor.
+        group.renew(&a, &[report(0, 50, false)], at(10));
+        assert_eq!(group.leases[0].cursor, 11);
+    }
+
+    #[test]
+    fn a_group_lives_as_long_as_a_members_session() {
+        let kept = Member {
+            session_expiry: Duration::from_secs(60),
+            ..member("a")
+        };
+        let at = Timestamp::from_secs;
+        let mut group = Group::default();
+        group.join(&kept, &[10], at(1));
+        group.leave(&kept, &[], at(2));
+        assert!(!group.is_expired(at(61)));
+        assert!(group.is_expired(at(62)));
+    }
+}

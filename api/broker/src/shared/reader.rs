@@ -1,0 +1,175 @@
+//! Reads one partition for the member that holds its lease.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_actors::HubClient;
+use roost_model::PartitionId;
+use tokio::time::{Instant, sleep};
+
+use super::Join;
+use super::group::Report;
+use crate::message::Message;
+use crate::tail::{POLL_TIMEOUT, READ_BACKOFF, has_gap, read_page};
+use crate::task::{self, Task};
+
+/// How long a member that gives a partition up waits for outstanding acknowledgements.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A message of a shared subscription.
+#[derive(Debug)]
+pub(crate) struct SharedMessage {
+    /// `$share/NAME/FILTER`.
+    pub(crate) name: Arc<str>,
+    pub(crate) message: Box<Message>,
+    pub(crate) ticket: Ticket,
+}
+
+/// Holds the group's cursor back until its message is acknowledged.
+#[derive(Debug)]
+pub(crate) struct Ticket {
+    progress: Arc<Mutex<Progress>>,
+    sequence: u64,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    next: u64,
+    unacknowledged: BTreeSet<u64>,
+    stopped_at: Option<Instant>,
+    /// The member no longer holds the partition.
+    is_lost: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct PartitionReader {
+    partition: PartitionId,
+    progress: Arc<Mutex<Progress>>,
+    _task: Task,
+}
+
+impl Ticket {
+    /// Whether the partition has moved to another member, which will deliver the message.
+    pub(crate) fn is_void(&self) -> bool {
+        self.progress.lock().is_lost
+    }
+
+    pub(crate) fn complete(self) {
+        self.progress.lock().unacknowledged.remove(&self.sequence);
+    }
+}
+
+impl PartitionReader {
+    pub(super) fn start(
+        client: &HubClient,
+        join: &Arc<Join>,
+        partition: PartitionId,
+        cursor: u64,
+    ) -> Self {
+        let progress = Arc::new(Mutex::new(Progress {
+            next: cursor,
+            ..Progress::default()
+        }));
+        let reading = read(
+            client.clone(),
+            Arc::clone(join),
+            partition,
+            Arc::clone(&progress),
+        );
+        Self {
+            partition,
+            progress,
+            _task: task::spawn(client, reading),
+        }
+    }
+
+    /// Hands out no more messages.
+    pub(super) fn stop(&self) {
+        self.progress
+            .lock()
+            .stopped_at
+            .get_or_insert_with(Instant::now);
+    }
+
+    pub(super) fn report(&self) -> Report {
+        let progress = self.progress.lock();
+        let oldest = progress.unacknowledged.first().copied();
+        Report {
+            partition: self.partition.get().into(),
+            cursor: oldest.unwrap_or(progress.next),
+            releases: progress
+                .stopped_at
+                .is_some_and(|at| oldest.is_none() || at.elapsed() >= HANDOVER_TIMEOUT),
+        }
+    }
+}
+
+impl Drop for PartitionReader {
+    fn drop(&mut self) {
+        self.progress.lock().is_lost = true;
+    }
+}
+
+/// Runs until the reader is stopped or the connection is gone.
+async fn read(
+    client: HubClient,
+    join: Arc<Join>,
+    partition: PartitionId,
+    progress: Arc<Mutex<Progress>>,
+) {
+    let mut next = progress.lock().next;
+    // A restored partition can end before the restored cursor.
+    if let Ok(info) = client.partition_info(partition).await {
+        next = next.min(info.next_sequence.get());
+    }
+    loop {
+        let Ok(page) = read_page(&client, partition, next, POLL_TIMEOUT).await else {
+            sleep(READ_BACKOFF).await;
+            continue;
+        };
+        if has_gap(&page, next) {
+            let subscription = &*join.name;
+            tracing::warn!(subscription, %partition, "events expired before a shared subscription read them");
+        }
+        for event in &page.events {
+            let message = Message::of(partition, event);
+            let Some(message) =
+                message.filter(|message| join.filter.matches(&message.publish.topic))
+            else {
+                continue;
+            };
+            let Ok(permit) = join.messages.reserve().await else {
+                return;
+            };
+            let sequence = message.sequence;
+            if !advance(&progress, sequence + 1, Some(sequence)) {
+                return;
+            }
+            permit.send(SharedMessage {
+                name: Arc::clone(&join.name),
+                message: Box::new(message.detached()),
+                ticket: Ticket {
+                    progress: Arc::clone(&progress),
+                    sequence,
+                },
+            });
+        }
+        next = page.next.get().max(next);
+        if !advance(&progress, next, None) {
+            return;
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Moves the reader on, past the message `handed_out`. False if it was stopped.
+fn advance(progress: &Mutex<Progress>, next: u64, handed_out: Option<u64>) -> bool {
+    let mut progress = progress.lock();
+    if progress.stopped_at.is_none() {
+        progress.next = next;
+        progress.unacknowledged.extend(handed_out);
+    }
+    progress.stopped_at.is_none()
+}

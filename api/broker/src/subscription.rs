@@ -1,0 +1,74 @@
+//! A subscription of a connection.
+
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+use roost_edge::Refusal;
+use roost_model::{ErrorCode, PartitionId};
+
+use crate::filter::{Filter, excerpt};
+
+const SHARE_PREFIX: &str = "$share/";
+
+/// What a client asks for with a filter (MQTT 5.0, 3.8.3.1).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct SubscriptionOptions {
+    /// 0, 1 or 2; 2 is granted as 1.
+    pub qos: u8,
+    /// The connection's own messages are not delivered.
+    pub no_local: bool,
+    /// Live messages keep their retain flag.
+    pub retain_as_published: bool,
+    pub retain_handling: RetainHandling,
+    /// Sent with each matching message.
+    pub identifier: Option<u32>,
+}
+
+/// When a subscription gets the retained messages.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub enum RetainHandling {
+    #[default]
+    Always,
+    IfNew,
+    Never,
+}
+
+/// For each partition, the sequence number of the next event.
+pub(crate) type Cursors = Arc<[u64]>;
+
+/// A subscription that is not shared.
+#[derive(Debug, Clone)]
+pub(crate) struct Subscription {
+    pub(crate) filter: Filter,
+    pub(crate) options: SubscriptionOptions,
+    /// Where the subscription begins; empty if that lies before all that the connection reads.
+    pub(crate) from: Cursors,
+}
+
+impl Subscription {
+    /// Whether an event was stored after the subscription began.
+    pub(crate) fn precedes(&self, partition: PartitionId, sequence: u64) -> bool {
+        let from = self.from.get(usize::from(partition.get()));
+        from.is_none_or(|from| *from <= sequence)
+    }
+}
+
+/// Splits what a client wrote into a share name, if it has one, and a filter.
+pub(crate) fn parse_filter(text: &str) -> Result<(Option<&str>, Filter), Refusal> {
+    let invalid = |problem: String| {
+        let reason = format!("invalid filter {:?}: {problem}", excerpt(text));
+        Refusal::new(ErrorCode::ArgumentInvalid, reason)
+    };
+    let (share, filter) = match text
+        .strip_prefix(SHARE_PREFIX)
+        .map(|rest| rest.split_once('/'))
+    {
+        None => (None, text),
+        Some(Some((name, filter))) if !name.is_empty() && !name.contains(['+', '#']) => {
+            (Some(name), filter)
+        }
+        Some(_) => return Err(invalid(format!("expected {SHARE_PREFIX}NAME/FILTER"))),
+    };
+    let filter = Filter::parse(filter).map_err(|error| invalid(error.to_string()))?;
+    Ok((share, filter))
+}

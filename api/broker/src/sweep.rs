@@ -1,0 +1,101 @@
+//! Removes retained rows that have lost, and sessions and shared subscriptions that have expired.
+
+use std::time::Duration;
+
+use roost_edge::{Edge, Refusal};
+use roost_model::kv::{Keyspace, Transaction};
+use roost_model::{ErrorCode, PartitionId, Timestamp};
+use tokio::time::{Instant, sleep};
+
+use crate::{kept, metrics, retained, shared};
+
+const MIN_SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// The pause after a sweep is this many times its duration at least.
+const IDLE_FACTOR: u32 = 50;
+const PAGE_ENTRIES: usize = 256;
+
+/// A kind of entry that expires.
+struct Expiring {
+    label: &'static str,
+    keyspace: Keyspace,
+    prefix: &'static [u8],
+    is_expired: fn(&[u8], Timestamp) -> bool,
+}
+
+const EXPIRING: [Expiring; 2] = [
+    Expiring {
+        label: "session",
+        keyspace: Keyspace::KeptSession,
+        prefix: &[],
+        is_expired: kept::is_expired,
+    },
+    Expiring {
+        label: "shared",
+        keyspace: Keyspace::SharedSubscription,
+        prefix: &[shared::GROUP_TAG],
+        is_expired: shared::is_expired,
+    },
+];
+
+/// Sweeps the hubs whose first partition this node leads. Every removal is conditional, so two nodes may overlap.
+pub(crate) async fn run(edge: Edge) {
+    let mut interval = MIN_SWEEP_INTERVAL;
+    loop {
+        sleep(interval).await;
+        let started_at = Instant::now();
+        for hub in edge.all_hubs() {
+            if hub.client().leads(PartitionId(0))
+                && let Err(error) = Box::pin(sweep(&hub)).await
+            {
+                tracing::debug!(hub = hub.hub_label(), %error, "cannot sweep the broker's rows");
+            }
+        }
+        interval = MIN_SWEEP_INTERVAL.max(started_at.elapsed() * IDLE_FACTOR);
+    }
+}
+
+async fn sweep(hub: &Edge) -> Result<(), Refusal> {
+    retained::sweep(hub).await?;
+    for partition in hub.client().partitions() {
+        for kind in &EXPIRING {
+            sweep_entries(hub, partition, kind).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn sweep_entries(hub: &Edge, partition: PartitionId, kind: &Expiring) -> Result<(), Refusal> {
+    let (client, mut after) = (hub.client(), None::<Vec<u8>>);
+    loop {
+        let listed = client.list_entries(
+            partition,
+            kind.keyspace,
+            kind.prefix,
+            after.as_deref(),
+            PAGE_ENTRIES,
+        );
+        let entries = listed.await?;
+        let Some(last) = entries.last() else {
+            return Ok(());
+        };
+        after = Some(last.key.bytes.clone());
+        let mut removal = Transaction::default();
+        for entry in entries {
+            if (kind.is_expired)(&entry.value, hub.now()) {
+                removal = removal
+                    .expect(entry.key.clone(), Some(entry.etag))
+                    .delete(entry.key);
+            }
+        }
+        let count = removal.writes.len();
+        if count == 0 {
+            continue;
+        }
+        match client.commit(partition, removal).await {
+            Ok(_) => metrics::swept(kind.label, count),
+            // A client has come back; the next sweep takes the others.
+            Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! The tails of a hub's partitions at this node, which fill the feeds of its subscribers.
+//!
+//! A tail reads applied events only, so its position never passes a later read barrier. A subscriber that enters the
+//! trie first and takes a barrier afterwards therefore gets every event from that barrier on.
+
+mod catch_up;
+mod feed;
+mod subscriber;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use parking_lot::Mutex;
+use roost_actors::{EventPage, HubClient, HubError, ReadFrom};
+use roost_edge::Refusal;
+use roost_model::{PartitionId, SequenceNumber};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use self::feed::Feed;
+pub(crate) use self::subscriber::Subscriber;
+use crate::message::Message;
+use crate::subscription::Cursors;
+use crate::task;
+use crate::trie::Trie;
+
+/// Events of one read.
+pub(crate) const PAGE_EVENTS: usize = 512;
+/// Events that are dispatched under one lock.
+const DISPATCH_EVENTS: usize = 32;
+/// How long one read waits for events.
+pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const READ_BACKOFF: Duration = Duration::from_millis(200);
+/// After this time without a leader, a replica says where a partition ends.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The tails and subscribers of one hub.
+#[derive(Debug)]
+pub(crate) struct Tails {
+    client: HubClient,
+    /// The node's permits for subscribers that have fallen behind.
+    lagging: Arc<Semaphore>,
+    state: Mutex<State>,
+    barriers_started: AtomicU64,
+    /// The latest barrier with its number. Held while one is taken.
+    barrier: tokio::sync::Mutex<Option<(u64, Result<Cursors, Refusal>)>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    trie: Trie<Arc<Feed>>,
+    feeds: BTreeMap<u64, Arc<Feed>>,
+    next_feed: u64,
+    /// The next event of each running tail.
+    positions: BTreeMap<PartitionId, u64>,
+}
+
+impl Tails {
+    pub(crate) fn new(client: HubClient, lagging: Arc<Semaphore>) -> Arc<Self> {
+        Arc::new(Self {
+            client,
+            lagging,
+            state: Mutex::default(),
+            barriers_started: AtomicU64::new(0),
+            barrier: tokio::sync::Mutex::new(None),
+        })
+    }
+
+    /// The ends of all partitions at a moment after this call began. Concurrent callers share one barrier. The tails
+    /// run when it returns, if there are subscribers.
+    pub(crate) async fn barrier(self: &Arc<Self>) -> Result<Cursors, Refusal> {
+        let started_before = self.barriers_started.load(Ordering::SeqCst);
+        let tails = Arc::clone(self);
+        task::run(&self.client, async move {
+            let mut latest = tails.barrier.lock().await;
+            if let Some((number, ends)) = &*latest
+                && *number > started_before
+            {
+                return ends.clone();
+            }
+            let number = tails.barriers_started.fetch_add(1, Ordering::SeqCst) + 1;
+            let ends = tails.start_tails().await;
+            *latest = Some((number, ends.clone()));
+            ends
+        })
+        .await
+    }
+
+    async fn start_tails(self: &Arc<Self>) -> Result<Cursors, Refusal> {
+        let partitions = self.client.partitions();
+        let ends: Vec<_> = partitions
+            .map(|partition| end_of(&self.client, partition))
+            .collect();
+        let ends = try_join_all(ends).await?;
+        let mut state = self.state.lock();
+        for (partition, &end) in self.client.partitions().zip(&ends) {
+            if let Entry::Vacant(position) = state.positions.entry(partition) {
+                position.insert(end);
+                self.client.spawn(Arc::clone(self).follow(partition, end));
+            }
+        }
+        Ok(ends.into())
+    }
+
+    /// Reads a partition for as long as there are subscribers.
+    async fn follow(self: Arc<Self>, partition: PartitionId, mut next: u64) {
+        while self.is_needed(partition) {
+            match read_page(&self.client, partition, next, POLL_TIMEOUT).await {
+                Ok(page) => next = self.dispatch(partition, next, &page),
+                Err(error) => {
+                    tracing::debug!(%partition, %error, "cannot read events for subscribers");
+                    sleep(READ_BACKOFF).await;
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn is_needed(&self, partition: PartitionId) -> bool {
+        let mut state = self.state.lock();
+        if state.feeds.is_empty() {
+            state.positions.remove(&partition);
+        }
+        !state.feeds.is_empty()
+    }
+
+    /// Hands the events of a page to the matching feeds. Returns the tail's new position.
+    fn dispatch(self: &Arc<Self>, partition: PartitionId, from: u64, page: &EventPage) -> u64 {
+        if has_gap(page, from) {
+            // Each feed finds the gap by itself, and handles it as its session requires.
+            for feed in self.state.lock().feeds.values() {
+                if feed.fall_behind(partition, from) {
+                    catch_up::start(self, feed);
+                }
+            }
+        }
+        for events in page.events.chunks(DISPATCH_EVENTS) {
+            let messages = events
+                .iter()
+                .filter_map(|event| Message::of(partition, event));
+            let messages: Vec<_> = messages.collect();
+            let mut state = self.state.lock();
+            for message in messages {
+                self.offer(&state.trie, message);
+            }
+            if let Some(last) = events.last() {
+                state.positions.insert(partition, last.sequence.get() + 1);
+            }
+        }
+        let next = page.next.get().max(from);
+        self.state.lock().positions.insert(partition, next);
+        next
+    }
+
+    fn offer(self: &Arc<Self>, trie: &Trie<Arc<Feed>>, message: Message) {
+        let mut is_wanted = false;
+        trie.visit(&message.publish.topic, &mut |_| is_wanted = true);
+        if !is_wanted {
+            return;
+        }
+        let message = Arc::new(message.detached());
+        trie.visit(&message.publish.topic, &mut |feed| {
+            if feed.offer(&message) {
+                catch_up::start(self, feed);
+            }
+        });
+    }
+}
+
+/// Reads the events from a sequence number on, at any replica.
+pub(crate) async fn read_page(
+    client: &HubClient,
+    partition: PartitionId,
+    from: u64,
+    wait: Duration,
+) -> Result<EventPage, HubError> {
+    let from = ReadFrom::Sequence(SequenceNumber(from));
+    client
+        .follow_events(partition, from, PAGE_EVENTS, wait)
+        .await
+}
+
+/// Whether retention has removed events between `from` and the page.
+pub(crate) fn has_gap(page: &EventPage, from: u64) -> bool {
+    page.events
+        .first()
+        .map_or(page.next, |event| event.sequence)
+        .get()
+        > from
+}
+
+async fn end_of(client: &HubClient, partition: PartitionId) -> Result<u64, HubError> {
+    let info = match timeout(BARRIER_TIMEOUT, client.partition_info(partition)).await {
+        Ok(Ok(info)) => info,
+        _ => {
+            client
+                .follow_events(partition, ReadFrom::Earliest, 1, Duration::ZERO)
+                .await?
+                .info
+        }
+    };
+    Ok(info.next_sequence.get())
+}

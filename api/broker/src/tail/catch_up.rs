@@ -1,0 +1,131 @@
+//! Reads the log for a subscriber that has fallen behind, until it can rejoin the tails.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_actors::EventPage;
+use roost_edge::Refusal;
+use roost_model::{ErrorCode, PartitionId};
+use tokio::time::sleep;
+
+use super::feed::Feed;
+use super::{READ_BACKOFF, Tails, has_gap, read_page};
+use crate::message::Message;
+use crate::metrics;
+
+/// Starts the reader of a feed whose `behind` has just got its first partition. It ends when that is empty again.
+pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
+    let permit = match feed.is_durable {
+        true => None,
+        false => match Arc::clone(&tails.lagging).try_acquire_owned() {
+            Ok(permit) => Some(permit),
+            Err(_) => {
+                return feed.fail(too_slow(
+                    "the node serves too many slow subscribers already",
+                ));
+            }
+        },
+    };
+    let (reader, feed) = (Arc::clone(tails), Arc::clone(feed));
+    tails.client.spawn(async move {
+        metrics::add_lagging(1.0);
+        catch_up(&reader, &feed).await;
+        metrics::add_lagging(-1.0);
+        drop(permit);
+    });
+}
+
+async fn catch_up(tails: &Tails, feed: &Feed) {
+    let mut previous = None;
+    while let Some((partition, cursor)) = next_turn(feed, previous).await {
+        previous = Some(partition);
+        let page = match read_page(&tails.client, partition, cursor, Duration::ZERO).await {
+            Ok(page) => page,
+            Err(error) => {
+                tracing::debug!(%partition, %error, "cannot read events for a subscriber");
+                sleep(READ_BACKOFF).await;
+                continue;
+            }
+        };
+        if has_gap(&page, cursor) {
+            if !feed.is_durable {
+                return feed.fail(too_slow("events expired before they were delivered"));
+            }
+            tracing::warn!(%partition, cursor, "events expired before a kept session read them");
+        }
+        if append(tails, feed, partition, cursor, &page) {
+            return;
+        }
+        if page.events.is_empty() {
+            // The replica that answered is behind the one that the tail has read.
+            sleep(Duration::from_millis(5)).await;
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Waits for room in the feed, and picks the partition after `previous`. None when the feed has ended.
+async fn next_turn(feed: &Feed, previous: Option<PartitionId>) -> Option<(PartitionId, u64)> {
+    loop {
+        {
+            let state = feed.state.lock();
+            if state.failure.is_some() {
+                return None;
+            }
+            if state.has_room() {
+                let later = state
+                    .behind
+                    .iter()
+                    .find(|(partition, _)| Some(**partition) > previous);
+                let (partition, cursor) = later.or(state.behind.first_key_value())?;
+                return Some((*partition, *cursor));
+            }
+        }
+        feed.drained.notified().await;
+    }
+}
+
+/// Adds the matching events of a page to the feed. True if the feed has rejoined all tails with that.
+fn append(
+    tails: &Tails,
+    feed: &Feed,
+    partition: PartitionId,
+    cursor: u64,
+    page: &EventPage,
+) -> bool {
+    let filters = Arc::clone(&feed.state.lock().filters);
+    let messages = page
+        .events
+        .iter()
+        .filter_map(|event| Message::of(partition, event));
+    let wanted = messages.filter(|message| {
+        filters
+            .iter()
+            .any(|filter| filter.matches(&message.publish.topic))
+    });
+    let wanted: Vec<_> = wanted.map(|message| Arc::new(message.detached())).collect();
+    let next = page.next.get().max(cursor);
+
+    let hub = tails.state.lock();
+    let mut state = feed.state.lock();
+    for message in wanted {
+        state.push(message);
+    }
+    feed.arrived.notify_one();
+    if hub
+        .positions
+        .get(&partition)
+        .is_some_and(|tail| *tail <= next)
+    {
+        state.behind.remove(&partition);
+        state.floors.insert(partition, next);
+    } else {
+        state.behind.insert(partition, next);
+    }
+    state.behind.is_empty()
+}
+
+fn too_slow(cause: &str) -> Refusal {
+    let reason = format!("the subscriber reads too slowly: {cause}");
+    Refusal::new(ErrorCode::IotHubQuotaExceeded, reason)
+}

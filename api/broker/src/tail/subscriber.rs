@@ -1,0 +1,113 @@
+//! A connection's handle to its feed.
+
+use std::sync::Arc;
+
+use roost_edge::Refusal;
+use roost_model::PartitionId;
+
+use super::feed::Feed;
+use super::{Tails, catch_up};
+use crate::filter::Filter;
+use crate::message::Message;
+use crate::{metrics, task};
+
+/// A subscriber of the tails; it leaves them when dropped.
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    tails: Arc<Tails>,
+    id: u64,
+    feed: Arc<Feed>,
+}
+
+impl Subscriber {
+    /// A subscriber without filters. `is_durable` is for kept `stream` sessions.
+    pub(crate) fn new(tails: &Arc<Tails>, is_durable: bool) -> Self {
+        let feed = Arc::new(Feed::new(is_durable));
+        let mut state = tails.state.lock();
+        let id = state.next_feed;
+        state.next_feed += 1;
+        state.feeds.insert(id, Arc::clone(&feed));
+        metrics::add_subscribers(1.0);
+        Self {
+            tails: Arc::clone(tails),
+            id,
+            feed,
+        }
+    }
+
+    /// Goes back to the cursors of a kept session. To be called before it has filters, and while the tails run.
+    pub(crate) fn resume(&self, cursors: &[u64], filters: Vec<Filter>) {
+        let partitions = (0..).map(PartitionId);
+        let was_live = {
+            let mut state = self.feed.state.lock();
+            let was_live = state.behind.is_empty();
+            state.behind = partitions.zip(cursors.iter().copied()).collect();
+            was_live
+        };
+        self.set_filters(filters);
+        if was_live && !cursors.is_empty() {
+            catch_up::start(&self.tails, &self.feed);
+        }
+    }
+
+    /// Replaces the filters, which must lie within the subscriber's rights.
+    pub(crate) fn set_filters(&self, mut filters: Vec<Filter>) {
+        filters.sort_unstable();
+        filters.dedup();
+        let filters: Arc<[Filter]> = filters.into();
+        let mut hub = self.tails.state.lock();
+        let before = std::mem::replace(&mut self.feed.state.lock().filters, Arc::clone(&filters));
+        for removed in before
+            .iter()
+            .filter(|filter| filters.binary_search(filter).is_err())
+        {
+            hub.trie.remove(removed, self.id);
+        }
+        for added in filters
+            .iter()
+            .filter(|filter| before.binary_search(filter).is_err())
+        {
+            hub.trie.insert(added, self.id, Arc::clone(&self.feed));
+        }
+    }
+
+    /// The next message, if one waits.
+    ///
+    /// # Errors
+    /// 403002 when the subscriber was too slow, after the messages that were queued.
+    pub(crate) fn pop(&self) -> Result<Option<Arc<Message>>, Refusal> {
+        self.feed.pop()
+    }
+
+    /// Resolves when [`Self::pop`] may have something new. Cancel-safe.
+    pub(crate) async fn arrived(&self) {
+        self.feed.arrived.notified().await;
+    }
+
+    /// For each partition, the first event that [`Self::pop`] may still return. Empty before the first barrier.
+    pub(crate) fn cursors(&self) -> Vec<u64> {
+        let hub = self.tails.state.lock();
+        let state = self.feed.state.lock();
+        let unread = |(partition, tail): (&PartitionId, &u64)| match state.behind.get(partition) {
+            Some(cursor) => *cursor,
+            None => state.floor(*partition).max(*tail),
+        };
+        let mut cursors: Vec<u64> = hub.positions.iter().map(unread).collect();
+        drop(hub);
+        for message in &state.queue {
+            if let Some(cursor) = cursors.get_mut(usize::from(message.partition.get())) {
+                *cursor = message.sequence.min(*cursor);
+            }
+        }
+        cursors
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        self.set_filters(Vec::new());
+        self.tails.state.lock().feeds.remove(&self.id);
+        self.feed.fail(task::stopping());
+        metrics::add_subscribers(-1.0);
+    }
+}

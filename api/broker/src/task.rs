@@ -1,0 +1,33 @@
+//! Work on the hub's runtime, for callers on the threads of a protocol.
+
+use roost_actors::HubClient;
+use roost_edge::Refusal;
+use roost_model::ErrorCode;
+use tokio_util::task::AbortOnDropHandle;
+
+/// A task that ends when its handle is dropped.
+pub(crate) type Task<T = ()> = AbortOnDropHandle<T>;
+
+pub(crate) fn spawn<T: Send + 'static>(
+    client: &HubClient,
+    work: impl Future<Output = T> + Send + 'static,
+) -> Task<T> {
+    AbortOnDropHandle::new(client.spawn(work))
+}
+
+/// Runs `work` to its end, whether the caller waits or not.
+pub(crate) fn run<T, F>(
+    client: &HubClient,
+    work: F,
+) -> impl Future<Output = Result<T, Refusal>> + use<T, F>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, Refusal>> + Send + 'static,
+{
+    let task = client.spawn(work);
+    async move { task.await.map_err(|_| stopping())? }
+}
+
+pub(crate) fn stopping() -> Refusal {
+    Refusal::new(ErrorCode::ServiceUnavailable, "the node is stopping")
+}
