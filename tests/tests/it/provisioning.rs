@@ -1,1 +1,103 @@
-//! The Device Provisioning Service.
+//! The Device Provisioning Service. The stories are scripts, so that they use the SDKs as their users do.
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use roost_chaos::harness::{DevCluster, roost_binary};
+
+use crate::fixture::{TestAuthority, TestCertificate, cluster, file};
+use crate::sdk::{node_js, python};
+use crate::security::authorities::with_authority;
+
+fn folder(name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("it-provisioning-{name}"));
+    std::fs::create_dir_all(&folder).unwrap();
+    folder
+}
+
+/// Writes `{name}-{kind}-{number}.pem` with a certificate, its chain and its key, for each of the kinds `own`
+/// (self-signed), `root`, `line` (below an intermediate of its own), `stranger` (of another CA) and `expired`.
+fn write_certificates(name: &str, authority: &TestAuthority) -> PathBuf {
+    let (folder, other) = (folder(name), TestAuthority::new("Stranger"));
+    for number in 0..5 {
+        for kind in ["own", "root", "line", "stranger", "expired"] {
+            let id = format!("{name}-{kind}-{number}");
+            let certificate = match kind {
+                "own" => TestCertificate::self_signed(&id),
+                "root" => authority.issue(&id),
+                "line" => authority.issue_through(&format!("Line {number}"), &id),
+                "stranger" => other.issue(&id),
+                _ => authority.issue_expired(&id),
+            };
+            std::fs::write(folder.join(format!("{id}.pem")), certificate.pem).unwrap();
+        }
+    }
+    folder
+}
+
+/// Runs a story against the shared cluster, with a verified CA named `name` and certificates in a folder.
+async fn run_story(script: &str, name: &str) {
+    with_authority(name, async |authority| {
+        let (folder, roost) = (write_certificates(name, authority), roost_binary().unwrap());
+        let arguments = [
+            ("name", name),
+            ("owner", file().connection_strings.iothubowner.as_str()),
+            ("folder", folder.to_str().unwrap()),
+            ("roost", roost.to_str().unwrap()),
+        ];
+        if script.ends_with(".js") {
+            return node_js::run(script, &arguments).await.unwrap();
+        }
+        let arguments = arguments.map(|(name, value)| format!("--{name}={value}"));
+        python::run(script, &arguments).await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn python_devices_register_over_each_transport_with_keys_and_certificates() {
+    run_story("provisioning_sdk.py", "dps-python").await;
+}
+
+#[tokio::test]
+async fn node_devices_register_over_each_transport_with_keys_and_certificates() {
+    run_story("provisioning.js", "dps-node").await;
+}
+
+#[tokio::test]
+async fn strangers_learn_nothing_and_the_log_has_the_cause() {
+    run_story("provisioning_rules.py", "dps-rules").await;
+    let log: String = (1..=3).map(|node| cluster().node_log(node)).collect();
+    for cause in [
+        "no hub has the id scope",
+        "the token is signed with neither key of the enrollment",
+        "it must be the registration id",
+    ] {
+        assert!(log.contains(cause), "{cause}");
+    }
+}
+
+#[tokio::test]
+async fn devices_change_hubs_by_a_webhook_while_leaders_are_killed() {
+    let (folder, roost) = (folder("hubs"), roost_binary().unwrap());
+    let cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 43, 1)).unwrap();
+    let arguments = [
+        format!("--folder={}", folder.display()),
+        format!("--roost={}", roost.display()),
+    ];
+    python::run_with(&cluster.file().ca, "provisioning_hubs.py", &arguments)
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_gateway_serves_a_thousand_children_on_one_amqp_connection() {
+    let folder = folder("children");
+    let cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 43, 11)).unwrap();
+    let own = cluster.file();
+    let arguments = [
+        ("owner", own.connection_strings.iothubowner.as_str()),
+        ("trust", own.ca.to_str().unwrap()),
+    ];
+    node_js::run("edge_children.js", &arguments).await.unwrap();
+}

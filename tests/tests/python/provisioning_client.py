@@ -1,0 +1,111 @@
+"""What the stories of provisioning share: the service API and a device, over plain HTTPS."""
+
+import base64
+import hashlib
+import hmac
+import os
+import re
+import subprocess
+import time
+import urllib.parse
+
+import requests
+
+TIMEOUT = 90
+
+
+def sign(key, text):
+    return base64.b64encode(hmac.digest(base64.b64decode(key), text.encode(), hashlib.sha256)).decode()
+
+
+def token(resource, key, policy=None, seconds=3600):
+    resource, expiry = urllib.parse.quote(resource, safe=""), int(time.time()) + seconds
+    signature = urllib.parse.quote(sign(key, f"{resource}\n{expiry}"), safe="")
+    return f"SharedAccessSignature sr={resource}&sig={signature}&se={expiry}" + (f"&skn={policy}" if policy else "")
+
+
+def until(what, condition):
+    deadline = time.monotonic() + TIMEOUT
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"gave up waiting for {what}"
+        time.sleep(0.05)
+    return result
+
+
+def certificates(path):
+    with open(path) as file:
+        return re.findall(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", file.read(), re.S)
+
+
+class Hub:
+    """The bearer of a connection string, at the node `via`."""
+
+    def __init__(self, connection_string, via=None, roost=None):
+        self.connection_string, self.binary = connection_string, roost
+        self.parts = dict(part.split("=", 1) for part in connection_string.split(";"))
+        self.name = self.parts["HostName"]
+        self.via = via or self.name
+
+    def request(self, method, path, body=None, **headers):
+        headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        headers["Authorization"] = token(self.name, self.parts["SharedAccessKey"], self.parts["SharedAccessKeyName"])
+        return requests.request(method, f"https://{self.via}{path}", json=body, headers=headers, timeout=TIMEOUT)
+
+    def call(self, method, path, body=None, **headers):
+        answer = until(path, lambda: (one := self.request(method, path, body, **headers)).status_code != 503 and [one])[0]
+        assert answer.ok, (method, path, answer.status_code, answer.text)
+        return answer.json() if answer.content else None
+
+    def refusal(self, method, path, body=None, **headers):
+        answer = self.request(method, path, body, **headers)
+        assert not answer.ok, (method, path, answer.text)
+        return answer.json()["errorCode"], answer.json()["Message"]
+
+    def find(self, path):
+        answer = until(path, lambda: (one := self.request("GET", path)).status_code != 503 and [one])[0]
+        assert answer.status_code in (200, 404), answer.text
+        return answer.json() if answer.ok else None
+
+    def run(self, *arguments, text=None):
+        environment = {**os.environ, "ROOST_CONNECTION_STRING": self.connection_string}
+        environment["ROOST_CA"] = os.environ["REQUESTS_CA_BUNDLE"]
+        command = [self.binary, *arguments, "--via", self.via]
+        return subprocess.run(command, env=environment, input=text, capture_output=True, text=True, check=False)
+
+    def roost(self, *arguments, text=None):
+        done = self.run(*arguments, text=text)
+        assert done.returncode == 0, done
+        return done.stdout.strip()
+
+
+class Device:
+    """A device with a key or a certificate's file."""
+
+    def __init__(self, host, scope, name, key=None, certificate=None):
+        self.host, self.scope, self.name, self.key, self.certificate = host, scope, name, key, certificate
+        self.seconds = 3600
+
+    def token(self):
+        return token(f"{self.scope}/registrations/{self.name}", self.key, "registration", self.seconds)
+
+    def request(self, method, path, **options):
+        url = f"https://{self.host}/{self.scope}/registrations/{self.name}{path}?api-version=2021-06-01"
+        headers = {"Authorization": self.token()} if self.key else {}
+        return requests.request(method, url, headers=headers, cert=self.certificate, timeout=TIMEOUT, **options)
+
+    def begin(self, **fields):
+        answer = self.request("PUT", "/register", json={"registrationId": self.name, **fields})
+        assert (answer.status_code, answer.headers.get("Retry-After")) == (202, "1"), (answer.status_code, answer.text)
+        assert answer.json()["registrationState"] == {"registrationId": self.name, "status": "assigning"}
+        return answer.json()["operationId"]
+
+    def finish(self, operation):
+        def poll():
+            answer = self.request("GET", f"/operations/{operation}")
+            assert answer.status_code in (200, 202), answer.text
+            return answer.status_code == 200 and answer.json()["registrationState"]
+
+        return until(f"the registration of {self.name}", poll)
+
+    def register(self, **fields):
+        return self.finish(self.begin(**fields))
