@@ -33,7 +33,7 @@ use roost_cluster::{ClusterSettings, HubSettings, NewUnit, NodeSettings, Storage
 use roost_edge::{ProxyConfig, TlsSettings};
 use roost_http::{DashboardConfig, HttpConfig};
 use roost_model::{HubConfiguration, Limits};
-use roost_sinks::RoutingConfig;
+use roost_sinks::{OtlpConfig, OtlpExporter, RoutingConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::policies::Policies;
@@ -82,6 +82,8 @@ pub(crate) struct NodeConfig {
     pub(crate) limits: Limits,
     #[serde(default)]
     pub(crate) log: LogConfig,
+    #[serde(default)]
+    pub(crate) otlp: OtlpConfig,
 }
 
 impl NodeConfig {
@@ -161,6 +163,7 @@ impl NodeConfig {
             &mut self.amqp.tunnel_socket,
             &mut self.routing.folder,
             &mut self.files.dir,
+            &mut self.otlp.ca,
         ];
         let additional = self.tls.additional.iter_mut();
         let additional = additional.flat_map(|files| [&mut files.certificate, &mut files.key]);
@@ -181,6 +184,7 @@ impl NodeConfig {
 
     fn validate(&self) -> Result<(), ConfigError> {
         cluster::validate(&self.cluster)?;
+        OtlpExporter::new(&self.otlp)?;
         self.hub
             .validate(self.is_among_peers() && !self.has_data())?;
         Ok(self.hub_configuration().validate()?)

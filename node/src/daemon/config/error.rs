@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::path::PathBuf;
 
 use roost_model::InvalidConfiguration;
+use roost_sinks::InvalidOtlpConfig;
 
 /// Why a configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -22,6 +23,8 @@ pub(crate) enum ConfigError {
     Hub(#[from] InvalidConfiguration),
     #[error("{}: there is no such home folder; write the whole path", .0.display())]
     Home(PathBuf),
+    #[error(transparent)]
+    Otlp(#[from] InvalidOtlpConfig),
     #[error("cannot print the configuration: {0}")]
     Unprintable(#[from] toml::ser::Error),
 }

@@ -7,6 +7,7 @@ use roost_actors::Hubs;
 use roost_cluster::Cluster;
 use roost_edge::Edge;
 use roost_http::{HttpState, WebSocketTunnels};
+use roost_sinks::{AllocationWebhook, OtlpExporter, Sinks};
 use tokio_util::sync::CancellationToken;
 
 use super::admin::NodeAdmin;
@@ -39,7 +40,7 @@ impl Listeners {
         owner_socket::serve(&config.storage.dir, cluster, shutdown.child_token());
         let (hubs, edge) = start_hubs(config, cluster, files);
         let edge = edge.presenting(tls.clone());
-        start_background_tasks(&hubs, shutdown);
+        start_background_tasks(config, &hubs, &edge, shutdown)?;
 
         let (mqtt_config, mqtt_options) = config.mqtt.for_listener();
         let mqtt = roost_mqtt::serve_with(
@@ -120,7 +121,7 @@ impl Listeners {
 }
 
 fn start_hubs(config: &NodeConfig, cluster: &Cluster, files: FileLimit) -> (Hubs, Edge) {
-    let sinks = Arc::new(roost_sinks::Sinks::new(config.routing.clone()));
+    let sinks = Arc::new(Sinks::new(config.routing.clone()));
     let hubs = Hubs::start_with_files(
         cluster.clone(),
         config.sessions.clone(),
@@ -131,12 +132,28 @@ fn start_hubs(config: &NodeConfig, cluster: &Cluster, files: FileLimit) -> (Hubs
     let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
         .within(files.budget())
         .behind(config.proxy.clone());
-    (hubs, edge)
+    let webhook = Arc::new(AllocationWebhook::new(&config.routing));
+    (hubs, roost_provisioning::with_webhook(edge, webhook))
 }
 
-fn start_background_tasks(hubs: &Hubs, shutdown: &CancellationToken) {
+fn start_background_tasks(
+    config: &NodeConfig,
+    hubs: &Hubs,
+    edge: &Edge,
+    shutdown: &CancellationToken,
+) -> anyhow::Result<()> {
     let transfer_jobs = roost_http::run_transfer_jobs(hubs.clone());
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(transfer_jobs));
+    let monitor = Box::pin(roost_monitor::run(edge.clone()));
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(monitor));
+    tokio::spawn(roost_provisioning::resume_registrations(
+        edge.clone(),
+        shutdown.child_token(),
+    ));
+    if let Some(exporter) = OtlpExporter::new(&config.otlp)? {
+        tokio::spawn(exporter.run(edge.clone(), shutdown.child_token()));
+    }
+    Ok(())
 }
 
 /// The sockets to which HTTPS hands WebSockets, by their subprotocols.

@@ -21,6 +21,8 @@ pub(super) fn describe() {
     roost_actors::describe();
     roost_edge::describe();
     roost_streams::describe();
+    roost_monitor::describe();
+    roost_provisioning::describe();
     roost_mqtt::metrics::describe();
     roost_amqp::describe();
     roost_http::metrics::describe();
