@@ -14,6 +14,7 @@ mod dev;
 mod device;
 mod endpoint;
 mod enrichment;
+mod enrollment;
 mod events;
 mod export;
 mod files;
@@ -29,7 +30,9 @@ mod monitor_events;
 mod node;
 mod pki;
 mod policy;
+mod provisioning;
 mod query;
+mod registration;
 mod rescue;
 mod restore;
 mod route;
@@ -83,6 +86,9 @@ enum Command {
     Files(files::FilesArgs),
     Import(import::ImportArgs),
     Export(export::ExportArgs),
+    Provisioning(provisioning::ProvisioningArgs),
+    Enrollment(enrollment::EnrollmentArgs),
+    Registration(registration::RegistrationArgs),
     MonitorEvents(monitor_events::MonitorEventsArgs),
     Events(events::EventsArgs),
     Lag(lag::LagArgs),
@@ -136,6 +142,9 @@ impl Cli {
             Command::Files(args) => block_on(args.execute()),
             Command::Import(args) => block_on(args.execute()),
             Command::Export(args) => block_on(args.execute()),
+            Command::Provisioning(args) => block_on(args.execute()),
+            Command::Enrollment(args) => block_on(args.execute()),
+            Command::Registration(args) => block_on(args.execute()),
             Command::MonitorEvents(args) => block_on(args.execute()),
             Command::Events(args) => block_on(args.execute()),
             Command::Lag(args) => block_on(args.execute()),

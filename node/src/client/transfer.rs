@@ -7,6 +7,7 @@
 //! ```
 
 mod causes;
+mod enrollments;
 mod export;
 mod feed;
 mod import;
@@ -14,5 +15,6 @@ mod journal;
 mod report;
 mod source;
 
+pub(crate) use enrollments::{export_enrollments, import_enrollments};
 pub(crate) use export::export;
 pub(crate) use import::{Import, Imported};
