@@ -14,6 +14,7 @@ mod indexes;
 mod keys;
 mod lanes;
 mod lifecycle;
+mod plain;
 mod queries;
 mod queues;
 mod recovery;

@@ -28,10 +28,14 @@ pub(crate) fn rust_files() -> Vec<PathBuf> {
     files
 }
 
-/// Every file that a person wrote, relative to the root. Lock files are written by tools.
+/// Every file that a person wrote, relative to the root. Lock files, pictures and built pages are written by tools.
 pub(super) fn text_files() -> Vec<PathBuf> {
     let mut files = all_files();
-    files.retain(|path| path.extension().is_none_or(|extension| extension != "lock"));
+    files.retain(|path| {
+        path.extension()
+            .is_none_or(|extension| extension != "lock" && extension != "png")
+    });
+    files.retain(|path| !path.starts_with("api/http/ui/dist"));
     files
 }
 

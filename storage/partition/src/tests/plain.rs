@@ -1,0 +1,302 @@
+use bytes::{Bytes, BytesMut};
+use roost_model::history::{ConnectionEnd, KEPT_CONNECTIONS};
+use roost_model::kv::{Key, Keyspace, Transaction};
+use roost_model::plain::{self, Login, PasswordHash, Publish, RetainedLimits};
+use roost_model::{
+    ConnectionEpoch, Generation, Grant, MessageSource, NodeId, Origin, Precondition, encode_record,
+};
+
+use super::support::{Replica, SAS, attach, create, edge, id, update};
+use crate::{
+    AppendRejection, Connect, DeleteIdentity, DetachReason, EntryCommand, Outcome, Rejection,
+    SetLogin, UpdateIdentity,
+};
+
+fn connect(
+    replica: &mut Replica,
+    name: &str,
+    change: impl FnOnce(&mut crate::Attach),
+) -> ConnectionEpoch {
+    let device = replica
+        .reader()
+        .identity(&id(name).device.into())
+        .unwrap()
+        .unwrap();
+    let mut attach = attach(&device);
+    (attach.identity, attach.protocol) = (id(name), plain::PROTOCOL);
+    change(&mut attach);
+    let (peer, limits) = (format!("at {}", replica.now.0), Default::default());
+    match replica.run(Connect {
+        attach,
+        peer,
+        limits,
+    }) {
+        Outcome::Connected(attached, _) => attached.epoch,
+        other => panic!("not connected: {other:?}"),
+    }
+}
+
+fn retained(topic: &str, payload: &'static str) -> Publish {
+    Publish {
+        topic: topic.to_owned(),
+        retain: true,
+        payload: payload.into(),
+        ..Publish::default()
+    }
+}
+
+fn record(name: &str, epoch: ConnectionEpoch, sequence: u64, publish: Publish) -> Bytes {
+    let (identity, source, mut out) = (id(name), MessageSource::Telemetry, BytesMut::new());
+    let origin = Origin {
+        identity: &identity,
+        generation: Generation(0),
+        auth: SAS,
+        source,
+        epoch,
+        sequence,
+    };
+    encode_record(&mut out, &origin, &publish.into_event());
+    out.freeze()
+}
+
+fn keys(replica: &Replica, prefix: &Key) -> Vec<String> {
+    let entries = replica.reader().entries(prefix, None, 100).unwrap();
+    Vec::from_iter(
+        entries.iter().map(|entry| {
+            String::from_utf8_lossy(&entry.key.bytes[prefix.bytes.len()..]).into_owned()
+        }),
+    )
+}
+
+fn topics(replica: &Replica) -> Vec<String> {
+    keys(replica, &Key::new(Keyspace::Retained, ""))
+}
+
+#[test]
+fn a_record_past_the_retained_limit_is_never_acknowledged_and_uses_up_its_number() {
+    let mut replica = Replica::new();
+    replica.create("dev");
+    replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
+        topics: 1,
+        bytes: 1000,
+    }));
+    let epoch = connect(&mut replica, "dev", |_| {});
+    let first = [
+        record("dev", epoch, 1, retained("a", "1")),
+        record("dev", epoch, 2, retained("b", "2")),
+    ];
+    for _sent_and_sent_again in 0..2 {
+        assert_eq!(
+            replica.append(&first).exceptions,
+            [(1, AppendRejection::RetainedLimit)]
+        );
+    }
+
+    let mut other = Replica::new();
+    other.adopt(&replica.export());
+    other.assert_equals(&replica);
+    assert_eq!(
+        other
+            .append(&[record("dev", epoch, 3, retained("a", "3"))])
+            .exceptions,
+        []
+    );
+    assert_eq!(
+        (other.bodies(), topics(&other)),
+        (vec!["1".into(), "3".into()], vec!["a".into()])
+    );
+    other.assert_sound();
+}
+
+#[test]
+fn a_will_is_published_by_the_entry_that_replaces_its_session_unless_it_is_delayed() {
+    let mut replica = Replica::new();
+    replica.create("dev");
+    connect(&mut replica, "dev", |it| {
+        it.will = Some(retained("lwt", "first").into_will(false).into())
+    });
+    connect(&mut replica, "dev", |it| {
+        it.will = Some(retained("lwt", "delayed").into_will(true).into())
+    });
+    connect(&mut replica, "dev", |it| {
+        it.will = Some(retained("lwt", "revoked").into_will(false).into())
+    });
+    replica.detach("dev", DetachReason::Revoked);
+    assert_eq!(replica.bodies(), ["first", "revoked"]);
+    assert_eq!(topics(&replica), ["lwt"]);
+}
+
+#[test]
+fn a_client_is_a_module_while_it_is_connected_and_a_device_takes_all_its_entries_along() {
+    let mut replica = Replica::new();
+    replica.create("dev");
+    let login = Login {
+        profile: Some("p".into()),
+        primary: None,
+        secondary: None,
+    };
+    replica.run(SetLogin {
+        device: id("dev").device,
+        precondition: Precondition::None,
+        login,
+    });
+    connect(&mut replica, "dev/one", |_| {});
+    connect(&mut replica, "dev/two", |it| {
+        it.will = Some(retained("lwt", "gone").into_will(false).into())
+    });
+    replica.detach("dev/one", DetachReason::Clean);
+    assert_eq!(replica.reader().statistics().modules, 1);
+    let history = replica.reader().connections(&id("dev")).unwrap().unwrap();
+    assert_eq!(
+        Vec::from_iter(history.iter().map(|one| one.end.is_some())),
+        [false, true]
+    );
+
+    replica.run(DeleteIdentity {
+        identity: id("dev"),
+        precondition: Precondition::None,
+    });
+    use Keyspace::{History, ProfileUse, Retained, RetainedTopic, RetainedUsage};
+    for keyspace in [
+        History,
+        Keyspace::Login,
+        ProfileUse,
+        Retained,
+        RetainedTopic,
+        RetainedUsage,
+    ] {
+        assert_eq!(
+            keys(&replica, &Key::new(keyspace, "")),
+            [""; 0],
+            "{keyspace:?}"
+        );
+    }
+    replica.assert_sound();
+}
+
+#[test]
+fn a_login_ends_only_the_sessions_whose_password_or_profile_is_gone() {
+    let mut replica = Replica::new();
+    replica.create("dev");
+    let hash = |seed| PasswordHash::of_generated(&[seed], [seed; 12]);
+    let set = |replica: &mut Replica, profile: &str, primary, secondary| {
+        let login = Login {
+            profile: Some(profile.into()),
+            primary: Some(hash(primary)),
+            secondary: Some(hash(secondary)),
+        };
+        match replica.run(SetLogin {
+            device: id("dev").device,
+            precondition: Precondition::None,
+            login,
+        }) {
+            Outcome::Updated(updated) => updated.ended.len(),
+            other => panic!("{other:?}"),
+        }
+    };
+    set(&mut replica, "p", 1, 2);
+    for (name, seed) in [("dev/one", 1), ("dev/two", 2)] {
+        connect(&mut replica, name, |it| {
+            (it.grant, it.key) = (Grant::Password, Some(hash(seed).fingerprint()))
+        });
+    }
+    assert_eq!(
+        [
+            set(&mut replica, "p", 2, 1),
+            set(&mut replica, "p", 2, 3),
+            set(&mut replica, "q", 2, 3)
+        ],
+        [0, 1, 1]
+    );
+    replica.assert_sound();
+}
+
+#[test]
+fn the_history_has_the_last_connections_with_their_ends() {
+    let mut replica = Replica::new();
+    replica.create("dev");
+    for _ in 0..KEPT_CONNECTIONS + 5 {
+        connect(&mut replica, "dev", |_| {});
+        replica.detach("dev", DetachReason::Lost);
+    }
+    connect(&mut replica, "dev", |_| {});
+    connect(&mut replica, "dev", |it| it.node = NodeId(3));
+    replica.detach("dev", DetachReason::Clean);
+    let history = replica.reader().connections(&id("dev")).unwrap().unwrap();
+    let ends = Vec::from_iter(history.iter().map(|one| one.end.clone().unwrap().1));
+    let replaced = ConnectionEnd::Replaced(history[0].peer.clone(), NodeId(3));
+    let detached = ConnectionEnd::Detached;
+    assert_eq!(
+        ends[..3],
+        [
+            detached(DetachReason::Clean),
+            replaced,
+            detached(DetachReason::Lost)
+        ]
+    );
+    assert_eq!(history.len(), KEPT_CONNECTIONS);
+}
+
+#[test]
+fn a_transaction_writes_all_or_nothing_and_none_of_the_state_machines_entries() {
+    let mut replica = Replica::new();
+    let key = |name: &str| Key::new(Keyspace::Enrollment, name);
+    let create = || {
+        Transaction::default()
+            .expect(key("a"), None)
+            .put(key("a"), "1")
+    };
+    let Outcome::EntriesWritten(etag) = replica.run(EntryCommand::Commit(create())) else {
+        panic!("not written");
+    };
+    let swap = || {
+        Transaction::default()
+            .expect(key("a"), Some(etag))
+            .delete(key("a"))
+            .put(key("b"), "2")
+    };
+    for refused in [
+        create().put(key("c"), "3"),
+        swap().put(Key::new(Keyspace::Login, "dev"), "x"),
+    ] {
+        assert_eq!(
+            replica.reject(EntryCommand::Commit(refused)),
+            Rejection::PreconditionFailed
+        );
+    }
+    assert_eq!(keys(&replica, &key("")), ["a"]);
+    replica.run(EntryCommand::Commit(swap()));
+    assert_eq!(keys(&replica, &key("")), ["b"]);
+}
+
+#[test]
+fn the_index_of_children_has_earlier_devices_and_follows_later_changes() {
+    let mut replica = Replica::new();
+    let mut gateway = create("gateway");
+    gateway.draft.edge = Some(edge());
+    let Outcome::Created(gateway) = replica.run(gateway) else {
+        panic!("not created")
+    };
+    let adopt = |replica: &mut Replica, name, device_scope| {
+        let record = replica.reader().identity(&id(name)).unwrap().unwrap();
+        replica.update(UpdateIdentity {
+            device_scope,
+            ..update(&record)
+        });
+    };
+    let below = Key::of_child(gateway.device_scope.as_deref().unwrap(), None);
+    for name in ["early", "late"] {
+        replica.create(name);
+    }
+    adopt(&mut replica, "early", gateway.device_scope.clone());
+    assert_eq!(
+        keys(&replica, &below),
+        [""; 0],
+        "older releases keep no index"
+    );
+    replica.run(EntryCommand::IndexChildren);
+    adopt(&mut replica, "late", gateway.device_scope.clone());
+    assert_eq!(keys(&replica, &below), ["early", "late"]);
+    adopt(&mut replica, "early", None);
+    assert_eq!(keys(&replica, &below), ["late"]);
+}
