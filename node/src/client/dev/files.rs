@@ -99,6 +99,7 @@ pub(super) fn prepare(
             sessions: Timings::default(),
             limits: Limits::default(),
             log: LogConfig::default(),
+            otlp: Default::default(),
         };
         files::write(&node.config, &config.to_toml()?, Access::Everyone)?;
     }
