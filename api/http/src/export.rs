@@ -3,9 +3,13 @@
 //! The stream is pulled: a few pieces are made ahead of the socket, and no more. When it cannot be
 //! completed the connection is cut, so that no client takes a part for the whole.
 
+use std::collections::BTreeMap;
+
 use actix_web::web::Bytes;
 use futures::{Stream, stream};
 use roost_actors::client::{ExportedIdentity, Exporter, HubClient};
+use roost_model::DeviceId;
+use roost_model::plain::{CLIENT_MODULE_OWNER, Login};
 use tokio::sync::mpsc;
 
 use crate::call::Caller;
@@ -29,7 +33,7 @@ pub(crate) fn start(
 ) -> Result<impl Stream<Item = Result<Bytes, actix_web::Error>> + use<>, ApiError> {
     let exporter = hub.exporter()?;
     let (send, pieces) = mpsc::channel(PIECES);
-    hub.spawn(run(exporter, caller, contents, send));
+    hub.spawn(run(hub.clone(), exporter, caller, contents, send));
     Ok(stream::unfold(pieces, |mut pieces| async move {
         let piece = pieces.recv().await?;
         Some((piece.map_err(actix_web::Error::from), pieces))
@@ -37,6 +41,7 @@ pub(crate) fn start(
 }
 
 async fn run(
+    hub: HubClient,
     mut exporter: Exporter,
     caller: Caller,
     contents: Contents,
@@ -44,7 +49,7 @@ async fn run(
 ) {
     loop {
         let piece = match caller.revalidate() {
-            Ok(()) => next(&mut exporter, contents).await,
+            Ok(()) => next(&hub, &mut exporter, contents).await,
             Err(refusal) => Err(refusal.into()),
         };
         let Some(piece) = piece.transpose() else {
@@ -63,17 +68,22 @@ async fn run(
 }
 
 pub(crate) async fn next(
+    hub: &HubClient,
     exporter: &mut Exporter,
     contents: Contents,
 ) -> Result<Option<Bytes>, ApiError> {
     let Some(identities) = exporter.next().await? else {
         return Ok(None);
     };
+    let devices = identities
+        .iter()
+        .map(|one| one.record.identity.device.clone());
+    let logins = roost_broker::read_logins(hub, devices.collect()).await?;
     metrics::exported(identities.len());
     let twins = identities.iter().filter_map(|one| one.twin.bytes());
     let size = twins.map(Bytes::len).sum::<usize>() + identities.len() * RECORD_BYTES;
     let lines = move || {
-        lines(identities, contents)
+        lines(identities, logins, contents)
             .map(Bytes::from)
             .map_err(ApiError::internal)
     };
@@ -87,6 +97,7 @@ pub(crate) async fn next(
 pub fn export_lines(identities: Vec<ExportedIdentity>) -> Result<Vec<u8>, serde_json::Error> {
     lines(
         identities,
+        BTreeMap::new(),
         Contents {
             keys: true,
             twins: true,
@@ -96,11 +107,20 @@ pub fn export_lines(identities: Vec<ExportedIdentity>) -> Result<Vec<u8>, serde_
 
 fn lines(
     identities: Vec<ExportedIdentity>,
+    mut logins: BTreeMap<DeviceId, Login>,
     contents: Contents,
 ) -> Result<Vec<u8>, serde_json::Error> {
     let mut text = Vec::new();
     for identity in identities {
-        ExportLine::new(identity, contents).write_to(&mut text)?;
+        let record = &identity.record;
+        // Such a module stands for one MQTT connection, and ends with it.
+        if record.managed_by.as_deref() == Some(CLIENT_MODULE_OWNER) {
+            continue;
+        }
+        let login = logins
+            .remove(&record.identity.device)
+            .filter(|_| !record.identity.is_module());
+        ExportLine::new(identity, login, contents).write_to(&mut text)?;
     }
     Ok(text)
 }

@@ -10,6 +10,7 @@
 
 mod feed;
 mod lines;
+mod logins;
 mod new_keys;
 mod reader;
 mod report;
@@ -25,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
+pub(crate) use logins::PendingLogins;
 pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
 use work::Order;

@@ -127,11 +127,14 @@ async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), Stop>
         keys: !job.spec.exclude_keys,
         twins: job.spec.has_twins,
     };
-    let lines = stream::try_unfold(hub.exporter()?, move |mut exporter| async move {
-        let lines = export::next(&mut exporter, contents).await;
-        let lines = lines.map_err(|error| io::Error::other(error.to_string()))?;
-        Ok(lines.map(|lines| (lines, exporter)))
-    });
+    let lines = stream::try_unfold(
+        (hub.clone(), hub.exporter()?),
+        move |(hub, mut exporter)| async move {
+            let lines = export::next(&hub, &mut exporter, contents).await;
+            let lines = lines.map_err(|error| io::Error::other(error.to_string()))?;
+            Ok(lines.map(|lines| (lines, (hub, exporter))))
+        },
+    );
     let (url, name) = (
         container(job.spec.output_container.as_ref())?,
         job.spec.output_blob.as_deref(),

@@ -2,6 +2,7 @@
 
 use roost_actors::client::ExportedIdentity;
 use roost_model::Twin;
+use roost_model::plain::{Login, PasswordHash};
 use roost_model::twin::SectionJson;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use utoipa::ToSchema;
@@ -40,6 +41,31 @@ pub(crate) struct ExportLine {
     #[schema(value_type = serde_json::Value)]
     #[serde(skip_serializing_if = "Option::is_none")]
     properties: Option<PropertiesDocument>,
+    /// The login for plain MQTT. Roost's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mqtt: Option<LoginLine>,
+}
+
+/// A device's profile and the hashes of its passwords, as `mosquitto_passwd` writes them. `excludeKeys` leaves the
+/// hashes out.
+#[derive(serde::Serialize, serde::Deserialize, ToSchema)]
+#[schema(as = ExportedMqttLogin)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct LoginLine {
+    pub(super) profile: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) primary_password_hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) secondary_password_hash: Option<String>,
+}
+
+/// Leaves the hashes out.
+impl std::fmt::Debug for LoginLine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LoginLine")
+            .field("profile", &self.profile)
+            .finish_non_exhaustive()
+    }
 }
 
 /// The tags of a twin.
@@ -80,7 +106,14 @@ pub(crate) struct Contents {
 }
 
 impl ExportLine {
-    pub(crate) fn new(exported: ExportedIdentity, contents: Contents) -> Self {
+    pub(crate) fn new(
+        exported: ExportedIdentity,
+        login: Option<Login>,
+        contents: Contents,
+    ) -> Self {
+        let hash = |hash: Option<PasswordHash>| {
+            hash.filter(|_| contents.keys).map(|hash| hash.to_string())
+        };
         let record = exported.record;
         let twin = contents.twins.then_some(exported.twin);
         let module_id = record.identity.module.as_ref().map(ToString::to_string);
@@ -104,6 +137,11 @@ impl ExportLine {
             device_scope: record.device_scope,
             parent_scopes: record.parent_scopes,
             managed_by: record.managed_by,
+            mqtt: login.map(|login| LoginLine {
+                profile: login.profile,
+                primary_password_hash: hash(login.primary),
+                secondary_password_hash: hash(login.secondary),
+            }),
         }
     }
 

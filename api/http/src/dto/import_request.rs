@@ -2,6 +2,8 @@
 
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, IdentityDraft, TwinDraft};
+use roost_broker::LoginChange;
+use roost_model::plain::PasswordHash;
 use roost_model::twin::Object;
 use roost_model::{DeviceId, Identity, Limits, ModuleId, Precondition};
 use serde::Deserialize;
@@ -9,6 +11,7 @@ use utoipa::ToSchema;
 
 use super::bulk_result::LineName;
 use super::device_request::{DeviceRequest, managed_by};
+use super::export_line::LoginLine;
 use super::import_twin::ImportTwin;
 use super::{AuthenticationRequest, Capabilities, ImportMode, ImportProperties};
 use crate::error::ApiError;
@@ -45,6 +48,8 @@ pub(crate) struct ImportRequest {
     tags: Option<Object>,
     /// The twin's properties, likewise.
     properties: Option<ImportProperties>,
+    /// The device's login for plain MQTT, in imports only. What is absent stays as it is. Roost's own.
+    mqtt: Option<LoginLine>,
 }
 
 impl ImportRequest {
@@ -58,9 +63,41 @@ impl ImportRequest {
         }
     }
 
+    /// Takes out the MQTT login, which is no part of the operation.
+    pub(crate) fn take_login(&mut self) -> Result<Option<LoginChange>, ApiError> {
+        let Some(login) = self.mqtt.take() else {
+            return Ok(None);
+        };
+        if self
+            .module_id
+            .as_ref()
+            .is_some_and(|module| !module.is_empty())
+        {
+            return Err(ApiError::invalid(
+                "mqtt is a field of devices, not of modules",
+            ));
+        }
+        let hash = |field: &str, text: Option<String>| {
+            let parsed = text
+                .map(|text| text.parse::<PasswordHash>().map(Some))
+                .transpose();
+            parsed.map_err(|error| ApiError::invalid(format!("invalid mqtt.{field}: {error}")))
+        };
+        Ok(Some(LoginChange {
+            profile: login.profile.map(Some),
+            primary: hash("primaryPasswordHash", login.primary_password_hash)?,
+            secondary: hash("secondaryPasswordHash", login.secondary_password_hash)?,
+        }))
+    }
+
     /// Errors: ArgumentNull or ArgumentInvalid for the first member that is missing or not allowed,
     /// InvalidDeviceScope for more than one parent.
     pub(crate) fn operation(mut self, limits: &Limits) -> Result<BulkOperation, ApiError> {
+        if self.mqtt.is_some() {
+            return Err(ApiError::invalid(
+                "a bulk call sets no MQTT login: use an import, or PUT /devices/{id}/mqtt",
+            ));
+        }
         let mode = match self.import_mode.as_deref() {
             None | Some("") => ImportMode::default(),
             Some(text) => ImportMode::parse(text)?,

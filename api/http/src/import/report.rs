@@ -7,6 +7,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::{FailureHook, ImportProgress};
 use tokio::sync::mpsc;
 
+use super::logins::PendingLogins;
 use super::new_keys::NewKeys;
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
@@ -20,6 +21,7 @@ const WAITING: usize = 8192;
 pub(super) struct Reports {
     lines: mpsc::Sender<Bytes>,
     pub(super) new_keys: NewKeys,
+    pub(super) logins: PendingLogins,
     unlisted: Arc<AtomicU64>,
 }
 
@@ -29,6 +31,7 @@ impl Reports {
         let reports = Reports {
             lines,
             new_keys: NewKeys::default(),
+            logins: PendingLogins::default(),
             unlisted: Arc::default(),
         };
         (reports, told)
@@ -43,6 +46,7 @@ impl Reports {
             if new_keys.is_answer(failure.line, &failure.identity, code) {
                 return;
             }
+            reports.logins.cancel(failure.line, &failure.identity);
             let name = LineName {
                 device: failure.identity.device.to_string(),
                 module: failure.identity.module.as_ref().map(ToString::to_string),

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use actix_web::web::Bytes;
-use roost_actors::client::{BulkOperation, HubClient, Importer};
+use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer};
+use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
 use roost_model::Limits;
 use tokio::sync::mpsc;
@@ -35,6 +36,8 @@ struct ImportTask {
     hub: HubClient,
     has_twins: bool,
     slice: TimeSlice,
+    /// Lines whose identity was stored, and whose login was not.
+    failed_logins: u64,
 }
 
 /// Works until the body ends, and tells the result when everything is done.
@@ -52,6 +55,7 @@ pub(super) async fn run(
         hub,
         has_twins: caller.has_twins(),
         slice: TimeSlice::default(),
+        failed_logins: 0,
     };
     let mut reader = Reader::new(order.first_line);
     let mut tick = tokio::time::interval(TELL);
@@ -82,12 +86,15 @@ pub(super) async fn run(
                 if let Err(refusal) = caller.revalidate() {
                     break Some(refusal.to_string());
                 }
-                work.reports.progress(work.importer.progress());
+                let progress = work.importer.progress();
+                let progress = store_logins(&work.reports, &work.hub, progress, &mut work.failed_logins).await;
+                work.reports.progress(progress);
             }
         }
     };
     let reports = work.reports;
     let progress = work.importer.finish().await;
+    let progress = store_logins(&reports, &work.hub, progress, &mut work.failed_logins).await;
     let reason = broken.clone();
     let progress = reports.result(progress, broken).await;
     metrics::imported(progress.succeeded, progress.failed);
@@ -96,13 +103,34 @@ pub(super) async fn run(
     }
 }
 
+/// Stores the logins of the lines that are done. Returns the progress with the logins that have failed so far.
+async fn store_logins(
+    reports: &Reports,
+    hub: &HubClient,
+    progress: ImportProgress,
+    failed: &mut u64,
+) -> ImportProgress {
+    for (line, name, error) in reports.logins.store(hub, progress.line).await {
+        reports.error(line, &name, &error);
+        *failed += 1;
+    }
+    ImportProgress {
+        succeeded: progress.succeeded.saturating_sub(*failed),
+        failed: progress.failed + *failed,
+        ..progress
+    }
+}
+
+/// The operation of a line, and the MQTT login that follows it.
+type Parsed = (BulkOperation, Option<LoginChange>);
+
 /// Parses a line into its operation and the ids that it names.
 pub(crate) fn operation(
     text: &str,
     limits: &Limits,
     has_twins: bool,
-) -> (LineName, Result<BulkOperation, ApiError>) {
-    let request: ImportRequest = match json::read("the line", text) {
+) -> (LineName, Result<Parsed, ApiError>) {
+    let mut request: ImportRequest = match json::read("the line", text) {
         Ok(request) => request,
         Err(error) => {
             let error = reader::fault(text).unwrap_or(error);
@@ -110,9 +138,11 @@ pub(crate) fn operation(
         }
     };
     let name = request.name();
+    let login = request.take_login();
     let operation = request.operation(limits).and_then(|operation| {
         check_twin(&operation, has_twins)?;
-        Ok(operation)
+        let is_put = matches!(operation, BulkOperation::Put { .. });
+        Ok((operation, login?.filter(|_| is_put)))
     });
     (name, operation)
 }
@@ -137,7 +167,7 @@ impl ImportTask {
         let (size, limits, has_twins) = (text.len(), self.hub.limits(), self.has_twins);
         let read = offload::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
-        match operation {
+        match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {
                 if let Some(question) = self.reports.new_keys.question(line, &operation) {
                     self.importer.push(line, question, 0).await;

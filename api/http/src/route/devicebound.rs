@@ -56,6 +56,12 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     } else {
         parse_devicebound(call.headers(), body)?
     };
+    Box::pin(roost_broker::check_command(
+        call.hub(),
+        &identity,
+        &draft.content,
+    ))
+    .await?;
     let enqueued = call.hub().enqueue(&identity, draft).await?;
     let document = EnqueuedDocument::from(&enqueued);
     respond::with_status(StatusCode::CREATED, &document)

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use super::{DEVICES_BLOB, MAX_LISTED, Stop, configurations, container, failed, save, write_small};
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
-use crate::import::{Content, Item, Reader, operation};
+use crate::import::{Content, Item, PendingLogins, Reader, operation};
 use crate::{metrics, offload};
 
 const BATCH_LINES: u64 = 8192;
@@ -152,14 +152,14 @@ impl Import<'_> {
         let mut importer = self
             .hub
             .importer(Arc::new(move |failure| drop(send.try_send(failure))))?;
-        let mut refused = Vec::new();
+        let (mut refused, logins) = (Vec::new(), PendingLogins::default());
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
-            match operation {
+            match operation.and_then(|parsed| logins.register(self.hub, line, parsed)) {
                 Ok(operation) => importer.push(line, operation, size).await,
                 Err(error) => refused.push((line, name, error, false)),
             }
         }
-        let succeeded = importer.finish().await.succeeded;
+        let mut succeeded = importer.finish().await.succeeded;
         while let Ok(ImportFailure {
             line,
             identity,
@@ -176,7 +176,14 @@ impl Import<'_> {
                 module: identity.module.as_ref().map(ToString::to_string),
                 mode: String::new(),
             };
+            if !(is_repeated && may_be_own) {
+                logins.cancel(line, &identity);
+            }
             refused.push((line, name, error.into(), is_repeated && may_be_own));
+        }
+        for (line, name, error) in logins.store(self.hub, u64::MAX).await {
+            succeeded = succeeded.saturating_sub(1);
+            refused.push((line, name, error, false));
         }
         metrics::imported(succeeded, refused.len() as u64);
         refused.sort_by_key(|(line, ..)| *line);

@@ -1,0 +1,91 @@
+//! The MQTT logins in the lines of an import. Each is stored after its line's identity, unless that has failed.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::{StreamExt as _, stream};
+use roost_actors::client::{BulkOperation, HubClient};
+use roost_broker::{LoginChange, change_login};
+use roost_model::{DeviceId, ErrorCode, Identity};
+
+use crate::dto::LineName;
+use crate::error::ApiError;
+
+/// Logins that wait for a partition which has not caught up.
+const MAX_PENDING: usize = 200_000;
+const CONCURRENCY: usize = 128;
+
+type ByLine = BTreeMap<(u64, DeviceId), LoginChange>;
+
+/// Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct PendingLogins(Arc<Mutex<ByLine>>);
+
+impl PendingLogins {
+    fn pending(&self) -> MutexGuard<'_, ByLine> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps the login of a line, if it has one. Returns the line's operation, which is to be pushed next.
+    pub(crate) fn register(
+        &self,
+        hub: &HubClient,
+        line: u64,
+        (operation, change): (BulkOperation, Option<LoginChange>),
+    ) -> Result<BulkOperation, ApiError> {
+        let Some(change) = change else {
+            return Ok(operation);
+        };
+        let device = &operation.identity().device;
+        change.check(hub, device)?;
+        let mut pending = self.pending();
+        if pending.len() >= MAX_PENDING {
+            let text = format!("{MAX_PENDING} logins wait for a partition: import this line again");
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, text));
+        }
+        pending.insert((line, device.clone()), change);
+        Ok(operation)
+    }
+
+    /// Drops the login of an operation that has failed.
+    pub(crate) fn cancel(&self, line: u64, identity: &Identity) {
+        if !identity.is_module() {
+            self.pending().remove(&(line, identity.device.clone()));
+        }
+    }
+
+    /// Stores the logins of the lines up to `done`. Returns those that have failed.
+    pub(crate) async fn store(&self, hub: &HubClient, done: u64) -> Vec<(u64, LineName, ApiError)> {
+        let mut due: BTreeMap<DeviceId, Vec<(u64, LoginChange)>> = BTreeMap::new();
+        {
+            let mut pending = self.pending();
+            while let Some(entry) = pending.first_entry().filter(|entry| entry.key().0 <= done) {
+                let ((line, device), change) = entry.remove_entry();
+                due.entry(device).or_default().push((line, change));
+            }
+        }
+        let stores = due
+            .into_iter()
+            .map(|(device, changes)| store_in_order(hub.clone(), device, changes));
+        let stores: Vec<_> = stores.collect();
+        stream::iter(stores).buffered(CONCURRENCY).concat().await
+    }
+}
+
+async fn store_in_order(
+    hub: HubClient,
+    device: DeviceId,
+    changes: Vec<(u64, LoginChange)>,
+) -> Vec<(u64, LineName, ApiError)> {
+    let mut failures = Vec::new();
+    for (line, change) in changes {
+        if let Err(refusal) = Box::pin(change_login(&hub, &device, change)).await {
+            let name = LineName {
+                device: device.to_string(),
+                ..LineName::default()
+            };
+            failures.push((line, name, refusal.into()));
+        }
+    }
+    failures
+}

@@ -1,0 +1,154 @@
+//! `/devices/{id}/mqtt`: a device's profile and passwords.
+
+use roost_broker::{LoginChange, change_login, hash_password};
+use roost_model::plain::{Login, PasswordHash};
+use serde::{Deserialize, Deserializer, Serialize};
+use utoipa::ToSchema;
+
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::offload;
+use crate::respond::{self, Answer};
+
+/// What lets a device connect with plain MQTT.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = MqttLogin)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LoginDocument {
+    /// Null for a device that cannot connect with plain MQTT.
+    profile: Option<String>,
+    /// Whether it has one. Passwords are stored as hashes.
+    primary_password: bool,
+    secondary_password: bool,
+}
+
+/// A change of a login. A field that is absent stays as it is, and null removes it.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = MqttLoginUpdate)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct LoginUpdate {
+    #[serde(default, deserialize_with = "present")]
+    #[schema(value_type = Option<String>)]
+    profile: Option<Option<String>>,
+    #[serde(default, deserialize_with = "present")]
+    #[schema(value_type = Option<String>)]
+    primary_password: Option<Option<String>>,
+    #[serde(default, deserialize_with = "present")]
+    #[schema(value_type = Option<String>)]
+    secondary_password: Option<Option<String>>,
+    /// In place of `primaryPassword`: its hash, as `mosquitto_passwd` writes it.
+    primary_password_hash: Option<String>,
+    /// In place of `secondaryPassword`.
+    secondary_password_hash: Option<String>,
+}
+
+/// Tells null from an absent field.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
+}
+
+impl From<Option<Login>> for LoginDocument {
+    fn from(login: Option<Login>) -> Self {
+        Self {
+            primary_password: login.as_ref().is_some_and(|login| login.primary.is_some()),
+            secondary_password: login
+                .as_ref()
+                .is_some_and(|login| login.secondary.is_some()),
+            profile: login.and_then(|login| login.profile),
+        }
+    }
+}
+
+/// Reads a device's profile for plain MQTT, and which passwords it has. Roost's own.
+#[utoipa::path(get, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "getMqttLogin",
+    params(("id" = String, Path, description = "The device's id")),
+    responses(
+        (status = 200, body = LoginDocument),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let view = call.hub().login(&call.device_id()?).await?;
+    respond::document(&LoginDocument::from(view.login))
+}
+
+/// Sets a device's profile and passwords for plain MQTT. Connections that rely on what has changed are cut when the
+/// answer comes. A profile with `children` makes the device an Edge device. Roost's own.
+#[utoipa::path(put, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "putMqttLogin",
+    params(("id" = String, Path, description = "The device's id")),
+    request_body = LoginUpdate,
+    responses(
+        (status = 200, body = LoginDocument),
+        (status = 400, description = "An unknown profile, an invalid password, or an id that cannot stand in the \
+            profile's topics", body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let device = call.device_id()?;
+    let update: LoginUpdate = call.json().await?;
+    let change = offload::always(move || {
+        Ok(LoginChange {
+            profile: update.profile,
+            primary: password(
+                "primaryPassword",
+                update.primary_password,
+                update.primary_password_hash,
+            )?,
+            secondary: password(
+                "secondaryPassword",
+                update.secondary_password,
+                update.secondary_password_hash,
+            )?,
+        })
+    });
+    let change = change.await?;
+    Record::set_details(&call.request, &audit_details(&change));
+    let login = Box::pin(change_login(call.hub(), &device, change)).await?;
+    respond::document(&LoginDocument::from(Some(login)))
+}
+
+fn password(
+    field: &str,
+    clear: Option<Option<String>>,
+    hash: Option<String>,
+) -> Result<Option<Option<PasswordHash>>, ApiError> {
+    let hashed = match (clear, hash) {
+        (None, None) => return Ok(None),
+        (Some(None), None) => return Ok(Some(None)),
+        (Some(_), Some(_)) => Err(format!("give either {field} or {field}Hash")),
+        (Some(Some(clear)), None) => {
+            hash_password(&clear).map_err(|error| format!("invalid {field}: {error}"))
+        }
+        (None, Some(hash)) => hash
+            .parse()
+            .map_err(|error| format!("invalid {field}Hash: {error}")),
+    };
+    hashed
+        .map(|hash| Some(Some(hash)))
+        .map_err(ApiError::invalid)
+}
+
+fn audit_details(change: &LoginChange) -> String {
+    let profile = change.profile.as_ref().map(|name| {
+        let name: String = name.as_deref().unwrap_or("none").chars().take(64).collect();
+        format!("profile={name}")
+    });
+    let passwords = [
+        ("primary", &change.primary),
+        ("secondary", &change.secondary),
+    ];
+    let passwords = passwords.into_iter().filter_map(|(slot, change)| {
+        let verb = if change.as_ref()?.is_some() {
+            "set"
+        } else {
+            "removed"
+        };
+        Some(format!("{slot} password {verb}"))
+    });
+    profile
+        .into_iter()
+        .chain(passwords)
+        .collect::<Vec<_>>()
+        .join("; ")
+}

@@ -1,0 +1,137 @@
+//! `/admin/profiles`: the topics that plain MQTT devices may use.
+
+use actix_web::http::StatusCode;
+use roost_broker::{
+    NamedProfile, Profile, delete_profile, get_profile, list_profiles, put_profile,
+};
+use roost_model::Precondition;
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::headers::if_match;
+use crate::respond::{self, Answer};
+
+/// The tag of every built-in profile.
+const BUILT_IN_ETAG: &str = "built-in";
+
+/// A profile. Beside these fields it has those that it was given: `description`, `publish`, `subscribe`,
+/// `connections`, `offline`, `commands`, `upgradeQos`, `reported`, `desired`, `methods`, `children`, `createChildren`.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = MqttProfile)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ProfileDocument {
+    name: String,
+    /// A built-in profile cannot be changed.
+    built_in: bool,
+    etag: String,
+    #[serde(flatten)]
+    fields: std::collections::BTreeMap<String, Value>,
+}
+
+impl From<NamedProfile> for ProfileDocument {
+    fn from(named: NamedProfile) -> Self {
+        let fields = named
+            .profile
+            .to_json()
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
+        Self {
+            name: named.name,
+            built_in: named.etag.is_none(),
+            etag: named
+                .etag
+                .map_or_else(|| BUILT_IN_ETAG.to_owned(), |etag| etag.to_string()),
+            fields: fields.into_iter().collect(),
+        }
+    }
+}
+
+/// Lists the profiles of plain MQTT devices, the built-in ones included. Roost's own.
+#[utoipa::path(get, path = "/admin/profiles", tag = "registry", operation_id = "listProfiles",
+    responses(
+        (status = 200, body = Vec<ProfileDocument>),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let profiles = list_profiles(call.hub())?.into_iter();
+    respond::document(&profiles.map(ProfileDocument::from).collect::<Vec<_>>())
+}
+
+/// Reads a profile of plain MQTT devices. Roost's own.
+#[utoipa::path(get, path = "/admin/profiles/{name}", tag = "registry", operation_id = "getProfile",
+    params(("name" = String, Path, description = "Name of the profile, case-sensitive")),
+    responses(
+        (status = 200, body = ProfileDocument, headers(("ETag" = String))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody)))]
+pub(crate) async fn get(call: Call) -> Answer {
+    response(StatusCode::OK, existing(&call)?)
+}
+
+/// Creates or replaces a profile of plain MQTT devices. A change closes the connections that use it. Roost's own.
+#[utoipa::path(put, path = "/admin/profiles/{name}", tag = "admin", operation_id = "putProfile",
+    params(
+        ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
+        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+    request_body(content = Object, description = "The profile's fields. `name`, `builtIn` and `etag` are ignored"),
+    responses(
+        (status = 200, description = "Replaced", body = ProfileDocument, headers(("ETag" = String))),
+        (status = 201, description = "Created", body = ProfileDocument, headers(("ETag" = String))),
+        (status = 400, description = "An invalid profile, a built-in name, or too many profiles", body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
+    let profile = call.json_as(parse).await?;
+    let name = call.params.get("name");
+    let status = match get_profile(call.hub(), name)? {
+        Some(_) => StatusCode::OK,
+        None => StatusCode::CREATED,
+    };
+    put_profile(call.hub(), name, &profile, precondition).await?;
+    response(status, existing(&call)?)
+}
+
+/// Deletes a profile that no device has. Roost's own.
+#[utoipa::path(delete, path = "/admin/profiles/{name}", tag = "admin", operation_id = "deleteProfile",
+    params(
+        ("name" = String, Path, description = "Name of the profile, case-sensitive"),
+        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+    responses(
+        (status = 204),
+        (status = 400, description = "The profile is built in, or a device has it", body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
+    delete_profile(call.hub(), &existing(&call)?.name, precondition).await?;
+    respond::nothing()
+}
+
+/// Takes what [`get`] returns, too.
+fn parse(mut json: Value) -> Result<Profile, ApiError> {
+    if let Some(fields) = json.as_object_mut() {
+        fields.retain(|name, _| !matches!(name.as_str(), "name" | "builtIn" | "etag"));
+    }
+    Profile::from_json(json).map_err(|error| ApiError::invalid(error.to_string()))
+}
+
+fn existing(call: &Call) -> Result<NamedProfile, ApiError> {
+    let name = call.params.get("name");
+    get_profile(call.hub(), name)?.ok_or_else(|| {
+        let name: String = name.chars().take(64).collect();
+        ApiError::new(
+            Code::NOT_FOUND,
+            format!("there is no profile named {name:?}"),
+        )
+    })
+}
+
+fn response(status: StatusCode, named: NamedProfile) -> Answer {
+    let document = ProfileDocument::from(named);
+    respond::tagged(status, &document.etag, &document)
+}

@@ -1,0 +1,122 @@
+//! `/messages/retained`: the retained messages of plain MQTT devices.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use roost_broker::{Filter, RetainedMessage, RetainedScan, check_topic, delete_retained};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::audit::Record;
+use crate::call::Call;
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::respond::{self, Answer};
+
+/// A page ends with the message that passes this many bytes of payloads.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Retained messages in the order of their topics.
+#[derive(Debug, Default, Serialize, ToSchema)]
+#[schema(as = RetainedPage)]
+pub(crate) struct Page {
+    value: Vec<RetainedDocument>,
+    /// `after` for the next page; null on the last one.
+    next: Option<String>,
+}
+
+/// The retained message of a topic.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RetainedMessage)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct RetainedDocument {
+    topic: String,
+    /// The device that has published it.
+    device_id: String,
+    qos: u8,
+    enqueued_time_utc: String,
+    expiry_time_utc: Option<String>,
+    /// Bytes of the payload.
+    size: usize,
+    /// The payload, if it is UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload: Option<String>,
+    /// Any other payload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload_base64: Option<String>,
+}
+
+impl From<RetainedMessage> for RetainedDocument {
+    fn from(message: RetainedMessage) -> Self {
+        let publish = message.publish;
+        let text = std::str::from_utf8(&publish.payload).ok();
+        Self {
+            topic: publish.topic,
+            device_id: message.device.to_string(),
+            qos: publish.qos,
+            enqueued_time_utc: message.enqueued_at.to_iso(),
+            expiry_time_utc: publish.expires_at.map(|at| at.to_iso()),
+            size: publish.payload.len(),
+            payload: text.map(str::to_owned),
+            payload_base64: text.is_none().then(|| STANDARD.encode(&publish.payload)),
+        }
+    }
+}
+
+/// Lists the retained messages that match a topic filter. Roost's own.
+#[utoipa::path(get, path = "/messages/retained", tag = "service", operation_id = "listRetained",
+    params(
+        ("filter" = Option<String>, Query, description = "An MQTT topic filter, percent-encoded; `#` by default"),
+        ("after" = Option<String>, Query, description = "`next` of the previous page"),
+        ("max" = Option<u32>, Query, description = "Messages of a page, 1 to 1000; 100 by default")),
+    responses(
+        (status = 200, body = Page),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 503, body = ErrorBody)))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let filter = Filter::parse(call.query.get("filter")?.unwrap_or("#"));
+    let filter = filter.map_err(|error| ApiError::invalid(format!("invalid filter: {error}")))?;
+    let after = call.query.get("after")?.map(str::to_owned);
+    let max = call.query.number("max", 1..=1000, 100)? as usize;
+    let scan = RetainedScan::new(call.edge().clone(), filter, after);
+    let page = call
+        .hub()
+        .spawn(read_page(scan, max))
+        .await
+        .map_err(ApiError::internal)?;
+    respond::document(&page?)
+}
+
+async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError> {
+    let (mut page, mut bytes) = (Page::default(), 0);
+    while let Some(message) = scan.next().await? {
+        if page.value.len() == max || bytes >= PAGE_BYTES {
+            page.next = page.value.last().map(|last| last.topic.clone());
+            break;
+        }
+        bytes += message.publish.payload.len();
+        page.value.push(message.into());
+    }
+    Ok(page)
+}
+
+/// Deletes the retained message of a topic. Subscribers are not told. Roost's own.
+#[utoipa::path(delete, path = "/messages/retained", tag = "service", operation_id = "deleteRetained",
+    params(("topic" = String, Query, description = "The topic, percent-encoded")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    let topic = call.query.get("topic")?;
+    let topic = topic.ok_or_else(|| ApiError::missing("the query parameter topic is required"))?;
+    let shown: String = topic.chars().take(200).collect();
+    check_topic(topic)
+        .map_err(|error| ApiError::invalid(format!("invalid topic {shown:?}: {error}")))?;
+    Record::set_details(&call.request, &format!("topic={shown:?}"));
+    if !Box::pin(delete_retained(call.edge(), topic)).await? {
+        return Err(ApiError::new(
+            Code::NOT_FOUND,
+            format!("the topic {shown:?} has no retained message"),
+        ));
+    }
+    respond::nothing()
+}
