@@ -61,6 +61,21 @@ pub(crate) struct Feedback {
 }
 
 impl ServiceClient {
+    /// Deletes the retained message of an MQTT topic.
+    ///
+    /// # Errors
+    /// There is none, or the hub refuses otherwise.
+    pub(crate) async fn delete_retained(&self, topic: &str) -> Result<(), ServiceError> {
+        let request = self.request(
+            Method::DELETE,
+            &["messages", "retained"],
+            &[("topic", topic)],
+        );
+        self.send(request.timeout(super::client::REQUEST_TIMEOUT))
+            .await
+            .map(drop)
+    }
+
     /// Sends a message to a device; durable when it returns.
     ///
     /// # Errors

@@ -31,6 +31,10 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 
+    /// The topic on which a device that speaks plain MQTT gets it
+    #[arg(long, value_name = "TOPIC")]
+    topic: Option<String>,
+
     /// A property of the application; may be given again
     #[arg(long, value_name = "NAME=VALUE", value_parser = property)]
     property: Vec<(String, String)>,
@@ -96,6 +100,7 @@ impl SendArgs {
             ("iothub-contenttype", &self.content_type),
             ("iothub-contentencoding", &self.content_encoding),
             ("iothub-expiry", &expiry),
+            ("iothub-app-mqtt-topic", &self.topic),
         ];
         let mut properties: Vec<(String, String)> = system
             .into_iter()

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::Context as _;
 use clap::Args;
 use roost_model::CertificateFacts;
 use roost_model::x509::certificates_from;
@@ -23,6 +24,10 @@ pub(super) struct ServerArgs {
     #[arg(long, value_name = "ADDRESS")]
     ip: Vec<std::net::IpAddr>,
 
+    /// Certify the key of the certificate that this one replaces, for devices that pin the server's key
+    #[arg(long)]
+    keep_key: bool,
+
     #[command(flatten)]
     key: KeyArgs,
 
@@ -36,11 +41,17 @@ impl ServerArgs {
         let authority = Authority::load(&self.place.pki)?.with_keys(kind);
         let addresses = self.ip.iter().copied().map(ServerName::Address);
         let names: Vec<ServerName> = self.dns.iter().cloned().chain(addresses).collect();
-        let issued = authority.issue_server(&names, self.place.lifetime())?;
         let name = match kind {
             KeyKind::P256 => "server",
             // Beside the other: a node shows each client the one that it can read.
             KeyKind::Rsa(_) => "server-rsa",
+        };
+        let issued = if self.keep_key {
+            let key = self.place.out().join(format!("{name}-key.pem"));
+            let issued = authority.issue_server_for(&key, &names, self.place.lifetime());
+            issued.context("--keep-key requires the key of an earlier certificate")?
+        } else {
+            authority.issue_server(&names, self.place.lifetime())?
         };
         let before = facts(&self.place.out().join(format!("{name}.pem")));
         let files = issued.write(self.place.out(), name)?;
