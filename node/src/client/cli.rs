@@ -30,11 +30,13 @@ mod monitor_events;
 mod node;
 mod pki;
 mod policy;
+mod profile;
 mod provisioning;
 mod query;
 mod registration;
 mod rescue;
 mod restore;
+mod retained;
 mod route;
 mod sas;
 mod simulate;
@@ -82,6 +84,8 @@ enum Command {
     Addresses(addresses::AddressesArgs),
     Config(config::ConfigArgs),
     Device(device::DeviceArgs),
+    Profile(profile::ProfileArgs),
+    Retained(retained::RetainedArgs),
     C2d(c2d::C2dArgs),
     Files(files::FilesArgs),
     Import(import::ImportArgs),
@@ -138,6 +142,8 @@ impl Cli {
             Command::Node(args) => block_on(args.execute()),
             Command::Addresses(args) => args.execute(),
             Command::Device(args) => block_on(args.execute()),
+            Command::Profile(args) => block_on(args.execute()),
+            Command::Retained(args) => block_on(args.execute()),
             Command::C2d(args) => block_on(args.execute()),
             Command::Files(args) => block_on(args.execute()),
             Command::Import(args) => block_on(args.execute()),
