@@ -22,7 +22,7 @@ use crate::error::{Ending, PacketError};
 use crate::subscriptions::Subscriptions;
 use crate::username::is_node_sdk;
 use feature::FeatureState;
-pub(crate) use worker::Worker;
+pub(crate) use worker::{Served, Worker};
 
 /// When a session ends, messages that were read get 50 × 100 ms at most to enter the hub's queue.
 const QUEUE_WAIT_TRIES: u32 = 50;
@@ -89,17 +89,6 @@ impl Connection {
         self.active.set(true);
     }
 
-    /// Gives back the write pages of a connection that has been idle since the last call. Without
-    /// this the framework keeps one for plaintext and one for ciphertext, 4 KiB each, after the first
-    /// write.
-    pub(crate) fn release_if_idle(&self) {
-        if !self.active.replace(false) {
-            // fails only if the connection is closing
-            let _ = self.io.with_write_src(release);
-            self.io.with_write_dst(release);
-        }
-    }
-
     /// Sends a packet whose acknowledgement is the caller's business: the framework would take it only in
     /// order, and keeps a window that a client without acknowledgements fills up for good.
     pub(crate) fn send(&self, packet: Publish, payload: Bytes) -> Result<(), EncodeError> {
@@ -162,6 +151,25 @@ impl Connection {
         self.sink.close();
         self.session.detach(departure).await;
     }
+}
+
+impl Served for Connection {
+    fn stop(&self) {
+        self.close(Ending::Stopping);
+    }
+
+    fn release_if_idle(&self) {
+        if !self.active.replace(false) {
+            release_write_pages(&self.io);
+        }
+    }
+}
+
+/// Without this the framework keeps one page for plaintext and one for ciphertext, 4 KiB each, after the first write.
+pub(crate) fn release_write_pages(io: &IoRef) {
+    // fails only if the connection is closing
+    let _ = io.with_write_src(release);
+    io.with_write_dst(release);
 }
 
 fn release(pages: &mut BytePages) {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use ntex::time::{Millis, Seconds, timeout};
 use ntex_mqtt::v3::codec::{Connect, LastWill};
 use ntex_mqtt::v3::{self, ConnectAck};
-use roost_edge::{ConnectRequest, Credential, Departure, Edge, Session};
+use roost_edge::{ConnectOptions, ConnectRequest, Credential, Departure, Edge, Session};
 use roost_model::limits::{MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_KEEP_ALIVE_SECONDS};
 use roost_model::{Event, Identity};
 
@@ -74,9 +74,9 @@ async fn attach(worker: &Worker, slot: &Slot, packet: &Connect) -> Result<Sessio
     if worker.is_stopping() {
         return Err(ConnectRefusal::Stopping);
     }
-    let request = request(slot, packet)?;
+    let (request, options) = request(slot, packet)?;
     let limit = Millis::from(worker.handshake_timeout);
-    let session = timeout(limit, worker.edge.connect(request)).await;
+    let session = timeout(limit, worker.edge.connect_with(request, options)).await;
     let session = session.map_err(|()| ConnectRefusal::Timeout)??;
     if worker.is_stopping() {
         // closed now, it would go without an answer
@@ -86,19 +86,29 @@ async fn attach(worker: &Worker, slot: &Slot, packet: &Connect) -> Result<Sessio
     Ok(session)
 }
 
-fn request(slot: &Slot, packet: &Connect) -> Result<ConnectRequest, ConnectRefusal> {
+fn request(
+    slot: &Slot,
+    packet: &Connect,
+) -> Result<(ConnectRequest, ConnectOptions), ConnectRefusal> {
     let identity: Identity = packet.client_id.parse()?;
     let username = packet
         .username
         .as_deref()
         .ok_or(ConnectRefusal::NoUsername)?;
-    let Username { host, model_id } = Username::parse(username, &packet.client_id)?;
+    let Username {
+        host,
+        model_id,
+        auth_chain,
+    } = Username::parse(username, &packet.client_id)?;
     let will = packet
         .last_will
         .as_ref()
         .map(|will| will_event(will, &identity))
         .transpose()?;
-    Ok(ConnectRequest {
+    let options = auth_chain
+        .into_iter()
+        .fold(ConnectOptions::default(), ConnectOptions::auth_chain);
+    let request = ConnectRequest {
         credential: credential(packet.password.as_deref(), slot.certificates.take())?,
         identity,
         host,
@@ -107,7 +117,8 @@ fn request(slot: &Slot, packet: &Connect) -> Result<ConnectRequest, ConnectRefus
         model_id,
         clean_session: packet.clean_session,
         will,
-    })
+    };
+    Ok((request, options))
 }
 
 /// A password is a token and counts before a certificate: gateways show one of their own while they
@@ -166,7 +177,7 @@ mod tests {
     }
 
     fn ask(packet: &Connect) -> Result<ConnectRequest, ConnectRefusal> {
-        request(&Slot::new("10.0.0.1:5", Transport::Tls, None), packet)
+        request(&Slot::new("10.0.0.1:5", Transport::Tls, None), packet).map(|(request, _)| request)
     }
 
     #[test]
@@ -174,10 +185,10 @@ mod tests {
         let chain = CertificateChain::from_der(vec![vec![1]]).unwrap();
         let slot = |shown| Slot::new("10.0.0.1:5", Transport::Tls, Some(shown));
         let mut packet = packet("d", "h/d");
-        let asked = request(&slot(Ok(chain.clone())), &packet).unwrap();
+        let (asked, _) = request(&slot(Ok(chain.clone())), &packet).unwrap();
         assert!(matches!(asked.credential, Credential::Sas(_)));
         packet.password = None;
-        let asked = request(&slot(Ok(chain.clone())), &packet).unwrap();
+        let (asked, _) = request(&slot(Ok(chain.clone())), &packet).unwrap();
         assert_eq!(asked.credential, Credential::Certificate(chain));
         let refused = request(&slot(Err(InvalidChain::TooMany(11))), &packet);
         assert!(matches!(refused, Err(ConnectRefusal::Certificates(_))));

@@ -1,4 +1,4 @@
-//! MQTT 3.1.1 at the edge of a node, and a small client.
+//! MQTT at the edge of a node, and a small client. The picture shows the dialect of IoT Hub.
 //!
 //! ```text
 //!  TLS listener ──► TLS handshake ──┐
@@ -16,6 +16,9 @@
 //! | module | holds |
 //! |---|---|
 //! | `server` | listeners, threads, start and stop |
+//! | `dialect` | which of the three dialects a CONNECT belongs to |
+//! | `plain` | MQTT 3.1.1 and 5 with the client's own topics, in front of [`roost_broker`] |
+//! | `provisioning` | registrations with the provisioning service |
 //! | `handshake` | CONNECT and CONNACK |
 //! | `subscribe`, `filter` | SUBSCRIBE, and how a filter matches a topic |
 //! | `connection` | the state of a session and its end |
@@ -27,11 +30,14 @@ pub mod azure;
 pub mod client;
 mod config;
 mod connection;
+mod dialect;
 mod error;
 mod filter;
 mod handshake;
 pub mod metrics;
+mod plain;
 mod preface;
+mod provisioning;
 mod server;
 mod slot;
 mod subscribe;

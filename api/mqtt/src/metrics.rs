@@ -13,6 +13,7 @@ const FILTERS_REFUSED: &str = "roost_mqtt_filters_refused_total";
 
 /// Tells the exporter what the numbers mean. Call it once, after the recorder is installed.
 pub fn describe() {
+    roost_broker::describe();
     describe_gauge!(
         CONNECTIONS,
         Unit::Count,
@@ -38,7 +39,7 @@ pub fn describe() {
     describe_counter!(
         DELIVERED,
         Unit::Count,
-        "cloud-to-device messages sent to clients, repetitions included, by qos"
+        "cloud-to-device messages and plain publishes sent to clients, repetitions included, by qos"
     );
     describe_counter!(
         FILTERS_REFUSED,

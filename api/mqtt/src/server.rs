@@ -16,6 +16,7 @@ use ntex::server::TlsConfig;
 use ntex::time::Seconds;
 use ntex::util::BytePageSize;
 use ntex_mqtt::{MqttServiceConfig, QoS};
+use roost_broker::Broker;
 use roost_edge::tunnel::TunnelError;
 use roost_edge::{Edge, ZeroSetting, none_is_zero};
 use thiserror::Error;
@@ -25,10 +26,7 @@ use tokio_util::sync::CancellationToken;
 use self::listener::Listeners;
 use self::worker_thread::WorkerThread;
 use crate::MqttConfig;
-
-/// Bytes of the longest CONNECT: five texts with their lengths, and what stands before them (MQTT 3.1.1, 3.1). It
-/// bounds the packets of unauthenticated clients.
-const MAX_CONNECT: u32 = 10 + 5 * (2 + 65_535);
+use crate::dialect::MAX_CONNECT;
 
 /// Bytes of payloads of one connection that are worked on at a time; a longer one is by itself.
 const PAYLOADS_IN_WORK: usize = 256 * 1024;
@@ -135,6 +133,7 @@ pub fn serve_with(
     let (finished, done) = mpsc::channel(config.workers);
     let addresses = listeners.addresses.clone();
     let worker = WorkerThread {
+        broker: Broker::start(edge.clone(), shutdown.clone()),
         config,
         tls,
         edge,

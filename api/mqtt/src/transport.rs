@@ -7,12 +7,14 @@ use roost_edge::Protocol;
 pub(crate) enum Transport {
     Tls,
     Tunnel,
+    /// For the plain dialect only.
+    Plaintext,
 }
 
 impl Transport {
     pub(crate) fn protocol(self) -> Protocol {
         match self {
-            Self::Tls => Protocol::Mqtt,
+            Self::Tls | Self::Plaintext => Protocol::Mqtt,
             Self::Tunnel => Protocol::MqttWebSocket,
         }
     }
@@ -22,6 +24,7 @@ impl Transport {
         match self {
             Self::Tls => "tls",
             Self::Tunnel => "websocket",
+            Self::Plaintext => "plaintext",
         }
     }
 }

@@ -14,6 +14,8 @@ pub(crate) struct Username {
     pub host: String,
     /// `model-id` of the query, decoded. An empty value counts as absent.
     pub model_id: Option<String>,
+    /// `auth-chain` of the query: the gateways through which the identity connects.
+    pub auth_chain: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -37,6 +39,7 @@ impl Username {
         Ok(Self {
             host: host.to_owned(),
             model_id: value(query, "model-id"),
+            auth_chain: value(query, "auth-chain"),
         })
     }
 }
@@ -157,7 +160,7 @@ mod tests {
             let identity = roost_model::Identity::device(device.parse().unwrap());
             let text = crate::azure::username(&host, &identity);
             let name = Username::parse(&text, &identity.to_string()).unwrap();
-            prop_assert_eq!(name, Username { host, model_id: None });
+            prop_assert_eq!(name, Username { host, model_id: None, auth_chain: None });
         }
     }
 

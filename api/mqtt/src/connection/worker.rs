@@ -6,24 +6,35 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use ntex::time::{Millis, sleep};
+use roost_broker::Broker;
 use roost_edge::Edge;
 use tokio::sync::Notify;
 
-use crate::connection::Connection;
-use crate::error::Ending;
+use crate::config::MqttConfig;
 use crate::metrics::Metrics;
 use crate::transport::Transport;
 
 /// A session without packets for this long, or up to twice as long, gives its buffers back.
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
 
+/// A connection of any dialect, as its worker sees it.
+pub(crate) trait Served {
+    /// Closes it because the node stops.
+    fn stop(&self);
+
+    /// Gives back its write pages if it has been idle since the last call.
+    fn release_if_idle(&self);
+}
+
 /// The state that the connections of one listener share on one thread.
 pub(crate) struct Worker {
     pub edge: Edge,
+    pub broker: Broker,
     pub metrics: Metrics,
     pub transport: Transport,
     pub handshake_timeout: Duration,
-    sessions: RefCell<HashMap<u64, Weak<Connection>>>,
+    pub max_receive: u16,
+    sessions: RefCell<HashMap<u64, Weak<dyn Served>>>,
     next_number: Cell<u64>,
     stopping: Cell<bool>,
     emptied: Notify,
@@ -31,12 +42,19 @@ pub(crate) struct Worker {
 
 impl Worker {
     /// Must run on the worker's thread: it starts the task that looks after idle sessions.
-    pub(crate) fn start(edge: Edge, transport: Transport, handshake_timeout: Duration) -> Rc<Self> {
+    pub(crate) fn start(
+        edge: Edge,
+        broker: Broker,
+        transport: Transport,
+        config: &MqttConfig,
+    ) -> Rc<Self> {
         let worker = Rc::new(Self {
             edge,
             metrics: Metrics::new(transport.label()),
             transport,
-            handshake_timeout,
+            broker,
+            handshake_timeout: config.handshake_timeout,
+            max_receive: config.max_receive,
             sessions: RefCell::default(),
             next_number: Cell::new(0),
             stopping: Cell::new(false),
@@ -55,7 +73,7 @@ impl Worker {
         worker
     }
 
-    fn connections(&self) -> impl Iterator<Item = Rc<Connection>> {
+    fn connections(&self) -> impl Iterator<Item = Rc<dyn Served>> {
         let connections: Vec<_> = self
             .sessions
             .borrow()
@@ -70,15 +88,14 @@ impl Worker {
     }
 
     /// The number under which the session can be removed.
-    pub(crate) fn add(&self, connection: &Rc<Connection>) -> u64 {
+    pub(crate) fn add<C: Served + 'static>(&self, connection: &Rc<C>) -> u64 {
+        let weak: Weak<C> = Rc::downgrade(connection);
         let number = self.next_number.get();
         self.next_number.set(number + 1);
-        self.sessions
-            .borrow_mut()
-            .insert(number, Rc::downgrade(connection));
+        self.sessions.borrow_mut().insert(number, weak);
         self.metrics.connected();
         if self.stopping.get() {
-            connection.close(Ending::Stopping);
+            connection.stop();
         }
         number
     }
@@ -105,7 +122,7 @@ impl Worker {
                 sleep(Millis::from(turn)).await;
             }
             if let Some(connection) = session.upgrade() {
-                connection.close(Ending::Stopping);
+                connection.stop();
             }
         }
         loop {

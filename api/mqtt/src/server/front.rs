@@ -14,6 +14,7 @@ use ntex::service::{BindCtx, Ctx, Pipeline, Service};
 use ntex::time::{Millis, timeout};
 use ntex::util::Either;
 use ntex_mqtt::{MqttConnectError, MqttError, v3};
+use ntex_tls::Servername;
 use ntex_tls::rustls::{PeerCertChain, TlsAcceptor, TlsServerFilter};
 use roost_edge::tunnel::Preface;
 use roost_edge::{Arrival, ArrivalError};
@@ -24,10 +25,14 @@ use super::length_guard::LengthGuard;
 use crate::connection::feature::devicebound::TakeAcknowledgements;
 use crate::connection::feature::publish;
 use crate::connection::{Connection, Worker, control};
+use crate::dialect::{Dialect, DialectCodec};
 use crate::handshake::handshake;
+use crate::plain::{self, Client};
 use crate::preface::{OldProtocolCodec, PrefaceCodec, arrival};
+use crate::provisioning;
 use crate::slot::{Certificates, Slot};
 use crate::subscribe::protocol;
+use crate::transport::Transport;
 
 const RECORD_HEADER_BYTES: usize = 5;
 /// CONNACK with code 1, which MQTT 3.1 has as well.
@@ -48,7 +53,12 @@ pub(super) struct TunnelFront {
     back: Back,
 }
 
-/// The MQTT service behind both transports.
+/// The plain dialect without TLS.
+pub(super) struct PlaintextFront {
+    back: Back,
+}
+
+/// The MQTT service behind all transports.
 struct Back {
     mqtt: Mqtt,
     worker: Rc<Worker>,
@@ -87,31 +97,8 @@ impl Service<(), Io> for TlsFront {
     }
 
     async fn call(&self, io: Io, _: Ctx<'_, Self, ()>) -> Result<(), Infallible> {
-        // only a socket that is closed has none
-        let Some(PeerAddr(peer)) = io.query::<PeerAddr>().get() else {
+        let Some(arrival) = self.back.admit(&io).await else {
             return Ok(());
-        };
-        let worker = &self.back.worker;
-        tokio::select! {
-            () = worker.edge.wait_for_admission() => {}
-            // a closed connection must not use up an admission slot
-            _ = io.on_disconnect() => {
-                tracing::debug!(%peer, "connection closed before its TLS handshake");
-                return Ok(());
-            }
-        }
-        let limit = Millis::from(worker.handshake_timeout);
-        let arrival = match timeout(limit, arrival(&io, worker.edge.proxies(), peer)).await {
-            Ok(Ok(arrival)) => arrival,
-            Ok(Err(error)) => {
-                self.back.refuse_arrival(peer, &error);
-                return Ok(());
-            }
-            Err(()) => {
-                worker.metrics.refused("TlsHandshake");
-                tracing::warn!(%peer, "TLS handshake failed: the client said nothing in time");
-                return Ok(());
-            }
         };
         if let Some(alert) = arrival.alert() {
             // The framework loses an alert about bytes that were there before its TLS.
@@ -128,8 +115,12 @@ impl Service<(), Io> for TlsFront {
         };
         match accepted.await {
             Ok(io) => {
-                let (peer, certificates) = (arrival.client.to_string().into(), certificates(&io));
-                self.back.serve(peer, certificates, io).await;
+                let client = Client {
+                    peer: arrival.client.to_string().into(),
+                    certificates: certificates(&io),
+                    server_name: io.query::<Servername>().as_ref().map(|name| name.0.clone()),
+                };
+                self.back.serve(client, io).await;
             }
             Err(error) => self.back.refuse_tls(&arrival, &error),
         }
@@ -157,8 +148,12 @@ impl Service<(), Io> for TunnelFront {
         let limit = Millis::from(self.back.worker.handshake_timeout);
         match timeout(limit, io.recv(&PrefaceCodec)).await {
             Ok(Ok(Some(Preface { peer, chain }))) => {
-                let certificates = chain.map(Ok);
-                self.back.serve(peer.into(), certificates, io).await;
+                let client = Client {
+                    peer: peer.into(),
+                    certificates: chain.map(Ok),
+                    server_name: None,
+                };
+                self.back.serve(client, io).await;
             }
             Ok(Err(Either::Left(error))) => {
                 self.back.worker.metrics.refused("Preface");
@@ -166,6 +161,35 @@ impl Service<(), Io> for TunnelFront {
             }
             // gone before it said anything
             Ok(Ok(None) | Err(Either::Right(_))) | Err(()) => {}
+        }
+        Ok(())
+    }
+
+    async fn shutdown(&self, _: Ctx<'_, Self, ()>) {
+        self.back.worker.stop().await;
+    }
+}
+
+impl PlaintextFront {
+    pub(super) fn new(worker: Rc<Worker>) -> Self {
+        Self {
+            back: Back::new(worker),
+        }
+    }
+}
+
+impl Service<(), Io> for PlaintextFront {
+    type Res = ();
+    type Error = Infallible;
+
+    async fn call(&self, io: Io, _: Ctx<'_, Self, ()>) -> Result<(), Infallible> {
+        if let Some(arrival) = self.back.admit(&io).await {
+            let client = Client {
+                peer: arrival.client.to_string().into(),
+                certificates: None,
+                server_name: None,
+            };
+            self.back.serve(client, io).await;
         }
         Ok(())
     }
@@ -183,24 +207,93 @@ impl Back {
         }
     }
 
+    /// Waits for the turn of a new TCP connection, and for its first bytes. None if it is gone or refused.
+    async fn admit(&self, io: &Io) -> Option<Arrival> {
+        // only a socket that is closed has none
+        let PeerAddr(peer) = io.query::<PeerAddr>().get()?;
+        let worker = &self.worker;
+        tokio::select! {
+            () = worker.edge.wait_for_admission() => {}
+            // a closed connection must not use up an admission slot
+            _ = io.on_disconnect() => {
+                tracing::debug!(%peer, "connection closed before its TLS handshake");
+                return None;
+            }
+        }
+        let limit = Millis::from(worker.handshake_timeout);
+        match timeout(limit, arrival(io, worker.edge.proxies(), peer)).await {
+            Ok(Ok(arrival)) => return Some(arrival),
+            Ok(Err(error)) => self.refuse_arrival(peer, &error),
+            Err(()) if worker.transport == Transport::Plaintext => {
+                self.refuse(
+                    &peer.to_string(),
+                    Err(MqttError::Connect(MqttConnectError::Timeout)),
+                );
+            }
+            Err(()) => {
+                worker.metrics.refused("TlsHandshake");
+                tracing::warn!(%peer, "TLS handshake failed: the client said nothing in time");
+            }
+        }
+        None
+    }
+
     /// Runs one connection to its end.
-    async fn serve(&self, peer: Rc<str>, certificates: Option<Certificates>, io: Io<impl Filter>) {
-        let limit = Millis::from(self.worker.handshake_timeout);
-        match timeout(limit, io.recv(&OldProtocolCodec)).await {
-            Ok(Ok(Some(false))) => {}
-            Ok(Ok(Some(true))) => {
+    async fn serve(&self, client: Client, io: Io<impl Filter>) {
+        let Some(dialect) = Box::pin(self.dialect(&client, &io)).await else {
+            return;
+        };
+        let (worker, io) = (
+            Rc::clone(&self.worker),
+            IoBoxed::from(io.add_filter(LengthGuard::default())),
+        );
+        match dialect {
+            Dialect::Azure => self.serve_azure(client.peer, client.certificates, io).await,
+            Dialect::Plain(version) => Box::pin(plain::serve(worker, client, version, io)).await,
+            Dialect::Provisioning => {
+                Box::pin(provisioning::serve(
+                    worker,
+                    client.peer,
+                    client.certificates,
+                    io,
+                ))
+                .await;
+            }
+        }
+    }
+
+    /// Waits for CONNECT, and leaves it unread. None if the connection is gone or refused.
+    async fn dialect(&self, client: &Client, io: &Io<impl Filter>) -> Option<Dialect> {
+        let (peer, is_plaintext) = (&client.peer, self.worker.transport == Transport::Plaintext);
+        let codec = DialectCodec {
+            has_certificate: client.certificates.is_some(),
+            is_plaintext,
+        };
+        let peeked = async {
+            if io.recv(&OldProtocolCodec).await.ok().flatten()? {
+                return Some(None);
+            }
+            io.recv(&codec).await.ok().flatten().map(Some)
+        };
+        match timeout(Millis::from(self.worker.handshake_timeout), peeked).await {
+            Ok(Some(Some(Dialect::Azure))) if is_plaintext => {
+                self.worker.metrics.refused("Protocol");
+                tracing::warn!(%peer, "connection refused: this port serves MQTT 3.1.1 and 5 without TLS");
+            }
+            Ok(Some(Some(dialect))) => return Some(dialect),
+            Ok(Some(None)) => {
                 self.worker.metrics.refused("Protocol");
                 tracing::warn!(%peer, "connection refused: the client speaks MQTT 3.1; set it to 3.1.1");
                 let _ = io.encode_slice(&UNACCEPTABLE_VERSION);
                 let _ = io.shutdown().await;
-                return;
             }
-            Ok(_) => return self.refuse(&peer, Ok(())),
-            Err(()) => {
-                return self.refuse(&peer, Err(MqttError::Connect(MqttConnectError::Timeout)));
-            }
+            Ok(None) => self.refuse(peer, Ok(())),
+            Err(()) => self.refuse(peer, Err(MqttError::Connect(MqttConnectError::Timeout))),
         }
-        let io = IoBoxed::from(io.add_filter(LengthGuard::default()));
+        None
+    }
+
+    async fn serve_azure(&self, peer: Rc<str>, certificates: Option<Certificates>, io: IoBoxed) {
         let slot = Slot::new(peer, self.worker.transport, certificates);
         let slot = Rc::new(slot);
         let mut serving = pin!(self.mqtt.call_static((Rc::clone(&slot), io)));
@@ -264,7 +357,7 @@ impl Back {
     }
 }
 
-/// MQTT 3.1.1 and nothing else: other protocol levels are answered with CONNACK 1.
+/// The dialect of IoT Hub, in MQTT 3.1.1 and nothing else: other protocol levels are answered with CONNACK 1.
 fn mqtt(worker: Rc<Worker>) -> Mqtt {
     let server = v3::MqttServer::<Rc<Slot>, Rc<Connection>, Infallible, _, _, _>::with(publish)
         .protocol(protocol)

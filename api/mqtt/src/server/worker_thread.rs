@@ -10,11 +10,12 @@ use ntex::io::Io;
 use ntex::rt::{DefaultRuntime, System, from_tcp_stream, from_unix_stream, spawn_detached};
 use ntex::service::Pipeline;
 use ntex::util::join_all;
+use roost_broker::Broker;
 use roost_edge::{Acceptor, Edge};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::front::{TlsFront, TunnelFront};
+use super::front::{PlaintextFront, TlsFront, TunnelFront};
 use super::listener::Listeners;
 use super::{Stopped, settings};
 use crate::MqttConfig;
@@ -27,6 +28,7 @@ pub(super) struct WorkerThread {
     pub(super) config: MqttConfig,
     pub(super) tls: Arc<rustls::ServerConfig>,
     pub(super) edge: Edge,
+    pub(super) broker: Broker,
     pub(super) shutdown: CancellationToken,
 }
 
@@ -50,7 +52,8 @@ impl WorkerThread {
 
     async fn serve(self, listeners: Listeners) -> io::Result<()> {
         let (edge, config) = (&self.edge, &self.config);
-        let worker = |transport| Worker::start(edge.clone(), transport, config.handshake_timeout);
+        let worker =
+            |transport| Worker::start(edge.clone(), self.broker.clone(), transport, config);
         let mut fronts = Vec::new();
         for listener in listeners.tls {
             let front = TlsFront::new(Arc::clone(&self.tls), worker(Transport::Tls));
@@ -58,6 +61,14 @@ impl WorkerThread {
                 service: Pipeline::new((), front),
                 open: |socket, settings| from_tcp_stream(socket.into(), settings),
                 settings: settings("mqtt-tls", config),
+            };
+            fronts.push((listener.register()?, front));
+        }
+        for listener in listeners.plaintext {
+            let front = Front {
+                service: Pipeline::new((), PlaintextFront::new(worker(Transport::Plaintext))),
+                open: |socket, settings| from_tcp_stream(socket.into(), settings),
+                settings: settings("mqtt-plaintext", config),
             };
             fronts.push((listener.register()?, front));
         }

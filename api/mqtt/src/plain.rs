@@ -1,0 +1,141 @@
+//! The plain dialect: MQTT 3.1.1 and 5 with the client's own topics, in front of [`roost_broker`].
+//!
+//! It uses the framework's codecs, and one loop for both versions in place of its two dispatchers.
+
+mod decode;
+mod encode;
+mod ending;
+mod link;
+
+use std::num::NonZeroU16;
+use std::rc::Rc;
+
+use ntex::io::IoBoxed;
+use ntex::time::{Millis, timeout};
+use roost_broker::{ConnectRequest, Connection};
+use roost_edge::Refusal;
+use roost_model::ErrorCode;
+
+use self::decode::{Codec, Connect, Incoming};
+use self::encode::Accepted;
+use self::link::Link;
+use crate::connection::Worker;
+use crate::dialect::Version;
+use crate::slot::Certificates;
+use crate::transport::Transport;
+
+/// What is known of a client before its CONNECT.
+pub(crate) struct Client {
+    pub(crate) peer: Rc<str>,
+    pub(crate) certificates: Option<Certificates>,
+    /// The name in its TLS handshake.
+    pub(crate) server_name: Option<String>,
+}
+
+/// Runs one connection to its end. Its CONNECT is complete, and unread.
+pub(crate) async fn serve(worker: Rc<Worker>, client: Client, version: Version, io: IoBoxed) {
+    // Boxed: the state of the handshake would otherwise stay for as long as the connection.
+    if let Some(link) = Box::pin(handshake(worker, client, version, io)).await {
+        link.run().await;
+    }
+}
+
+async fn handshake(
+    worker: Rc<Worker>,
+    client: Client,
+    version: Version,
+    io: IoBoxed,
+) -> Option<Box<Link>> {
+    let (codec, peer) = (Codec::new(version), Rc::clone(&client.peer));
+    let mut connect = match io.decode(&codec) {
+        Ok(Some(Incoming::Connect(connect))) => connect,
+        other => {
+            worker.metrics.refused("Protocol");
+            let error = other
+                .err()
+                .map(|ending| ending.to_string())
+                .unwrap_or_default();
+            tracing::warn!(%peer, "connection refused: invalid CONNECT: {error}");
+            codec.refuse_malformed_connect(&io);
+            let _ = io.shutdown().await;
+            return None;
+        }
+    };
+    let assigned_id = connect
+        .request
+        .client_id
+        .is_empty()
+        .then(|| uuid::Uuid::new_v4().simple().to_string());
+    if let Some(id) = &assigned_id {
+        connect.request.client_id.clone_from(id);
+    }
+    let id: String = connect
+        .request
+        .username
+        .iter()
+        .flat_map(|name| name.chars())
+        .take(260)
+        .collect();
+    match attach(&worker, client, &mut connect).await {
+        Ok(connection) => {
+            let hub = connection.hub_label();
+            tracing::debug!(hub, %peer, id = %connection.identity(), "session attached");
+            codec.set_max_message_bytes(connection.max_message_bytes(), connect.max_packet_size);
+            let accepted = Accepted {
+                connection: &connection,
+                assigned_id,
+                receive_max: NonZeroU16::new(worker.max_receive).unwrap_or(NonZeroU16::MIN),
+            };
+            codec.accept(&io, accepted);
+            Some(Link::new(worker, peer, io, codec, connection, &connect))
+        }
+        Err(refusal) => {
+            worker.metrics.refused(refusal.code().name());
+            tracing::warn!(%peer, ?id, "connection refused: {refusal}");
+            codec.refuse(&io, &refusal);
+            let _ = io.shutdown().await;
+            None
+        }
+    }
+}
+
+async fn attach(
+    worker: &Worker,
+    client: Client,
+    connect: &mut Connect,
+) -> Result<Box<Connection>, Refusal> {
+    let unavailable = |reason| Refusal::new(ErrorCode::ServiceUnavailable, reason);
+    if worker.is_stopping() {
+        return Err(unavailable("the node is stopping"));
+    }
+    if connect.has_auth_method {
+        let reason = "enhanced authentication is not supported: use a password or a certificate";
+        return Err(Refusal::new(ErrorCode::InvalidOperation, reason));
+    }
+    let request = std::mem::take(&mut connect.request);
+    if request
+        .username
+        .as_ref()
+        .is_some_and(|name| name.contains('/'))
+    {
+        let reason = "the dialect of IoT Hub requires TLS: use port 8883";
+        return Err(Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason));
+    }
+    let request = ConnectRequest {
+        certificates: client.certificates.and_then(Result::ok),
+        server_name: client.server_name,
+        peer: client.peer.to_string(),
+        transport: match worker.transport {
+            Transport::Tls => roost_broker::Transport::Tls,
+            Transport::Tunnel => roost_broker::Transport::WebSocket,
+            Transport::Plaintext => roost_broker::Transport::Plaintext,
+        },
+        ..request
+    };
+    let connected = timeout(
+        Millis::from(worker.handshake_timeout),
+        worker.broker.connect(request),
+    )
+    .await;
+    connected.map_err(|()| unavailable("the hub did not answer in time"))?
+}

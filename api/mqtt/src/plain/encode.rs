@@ -1,0 +1,326 @@
+//! The packets of the server, in the version of the client.
+
+use std::num::{NonZeroU16, NonZeroU32};
+
+use ntex::io::IoRef;
+use ntex::util::{ByteString, Bytes};
+use ntex_mqtt::QoS;
+use ntex_mqtt::error::EncodeError;
+use ntex_mqtt::v3::codec as v3;
+use ntex_mqtt::v5::codec as v5;
+use roost_broker::{Connection, Outgoing};
+use roost_edge::Refusal;
+use roost_model::{ErrorCode, Timestamp};
+
+use super::decode::{Codec, Wire};
+use super::ending::{Ending, disconnect_code};
+
+/// Topic aliases that a client may set.
+pub(super) const MAX_TOPIC_ALIASES: u16 = 16;
+
+/// What CONNACK says to an accepted client.
+pub(super) struct Accepted<'a> {
+    pub(super) connection: &'a Connection,
+    pub(super) assigned_id: Option<String>,
+    pub(super) receive_max: NonZeroU16,
+}
+
+impl Codec {
+    /// Writes the packet of the client's version.
+    fn send(&self, io: &IoRef, v3: impl FnOnce() -> v3::Packet, v5: impl FnOnce() -> v5::Packet) {
+        let written = match &self.wire {
+            Wire::V3(codec) => io.encode(v3().into(), codec),
+            Wire::V5(codec) => io.encode(v5().into(), codec),
+        };
+        if let Err(error) = written {
+            // The client's Maximum Packet Size leaves no room for an answer that it waits for.
+            tracing::debug!(%error, "cannot encode a packet");
+            io.close();
+        }
+    }
+
+    pub(super) fn accept(&self, io: &IoRef, accepted: Accepted<'_>) {
+        let connection = accepted.connection;
+        let session_present = connection.is_resumed();
+        let v3 = || connack_v3(v3::ConnectAckReason::ConnectionAccepted, session_present);
+        self.send(io, v3, || {
+            v5::Packet::ConnectAck(Box::new(v5::ConnectAck {
+                session_present,
+                session_expiry_interval_secs: u32::try_from(connection.session_expiry().as_secs())
+                    .ok(),
+                receive_max: accepted.receive_max,
+                max_packet_size: u32::try_from(connection.max_message_bytes()).ok(),
+                assigned_client_id: accepted.assigned_id.map(ByteString::from),
+                topic_alias_max: MAX_TOPIC_ALIASES,
+                shared_subscription_available: connection.can_share(),
+                ..v5::ConnectAck::default()
+            }))
+        });
+    }
+
+    pub(super) fn refuse(&self, io: &IoRef, refusal: &Refusal) {
+        use v3::ConnectAckReason as Old;
+        use v5::ConnectAckReason as New;
+        let (old, new) = match refusal.code() {
+            ErrorCode::IotHubUnauthorized
+            | ErrorCode::DeviceNotFound
+            | ErrorCode::IotHubNotFound => (Old::BadUserNameOrPassword, New::BadUserNameOrPassword),
+            ErrorCode::IotHubFormatError | ErrorCode::ModuleAlreadyExistsOnDevice => {
+                (Old::IdentifierRejected, New::ClientIdentifierNotValid)
+            }
+            ErrorCode::InvalidOperation => (Old::NotAuthorized, New::BadAuthenticationMethod),
+            ErrorCode::ArgumentInvalid => (Old::NotAuthorized, New::TopicNameInvalid),
+            ErrorCode::MessageTooLarge => (Old::NotAuthorized, New::PacketTooLarge),
+            ErrorCode::ThrottlingException => (Old::ServiceUnavailable, New::ServerBusy),
+            _ if disconnect_code(refusal) == v5::DisconnectReasonCode::QuotaExceeded => {
+                (Old::ServiceUnavailable, New::QuotaExceeded)
+            }
+            _ if refusal.is_transient() => (Old::ServiceUnavailable, New::ServerUnavailable),
+            _ => (Old::NotAuthorized, New::NotAuthorized),
+        };
+        let reason = match new {
+            // The cause would tell which ids exist.
+            New::BadUserNameOrPassword => {
+                ByteString::from_static("unknown user name, or wrong password or certificate")
+            }
+            _ => reason_string(refusal),
+        };
+        self.send(
+            io,
+            || connack_v3(old, false),
+            || refusal_v5(new, Some(reason)),
+        );
+    }
+
+    pub(super) fn refuse_malformed_connect(&self, io: &IoRef) {
+        if let Wire::V5(codec) = &self.wire {
+            let _ = io.encode(
+                refusal_v5(v5::ConnectAckReason::MalformedPacket, None).into(),
+                codec,
+            );
+        }
+    }
+
+    /// PUBACK or PUBREC. Only MQTT 5 can carry a refusal.
+    pub(super) fn acknowledge(
+        &self,
+        io: &IoRef,
+        packet_id: NonZeroU16,
+        qos: u8,
+        refusal: Option<&Refusal>,
+    ) {
+        let v3 = || match qos {
+            1 => v3::Packet::PublishAck { packet_id },
+            _ => v3::Packet::PublishReceived { packet_id },
+        };
+        self.send(io, v3, || {
+            let ack = v5::PublishAck {
+                packet_id,
+                reason_code: match refusal.map(disconnect_code) {
+                    None => v5::PublishAckReason::Success,
+                    Some(v5::DisconnectReasonCode::QuotaExceeded) => {
+                        v5::PublishAckReason::QuotaExceeded
+                    }
+                    Some(_) => v5::PublishAckReason::NotAuthorized,
+                },
+                properties: Vec::new(),
+                reason_string: refusal.map(reason_string),
+            };
+            match qos {
+                1 => v5::Packet::PublishAck(ack),
+                _ => v5::Packet::PublishReceived(ack),
+            }
+        });
+    }
+
+    /// PUBCOMP.
+    pub(super) fn complete(&self, io: &IoRef, packet_id: NonZeroU16, is_known: bool) {
+        self.send(
+            io,
+            || v3::Packet::PublishComplete { packet_id },
+            || {
+                v5::Packet::PublishComplete(v5::PublishAck2 {
+                    packet_id,
+                    reason_code: match is_known {
+                        true => v5::PublishAck2Reason::Success,
+                        false => v5::PublishAck2Reason::PacketIdNotFound,
+                    },
+                    properties: Vec::new(),
+                    reason_string: None,
+                })
+            },
+        );
+    }
+
+    pub(super) fn subscribed(
+        &self,
+        io: &IoRef,
+        packet_id: NonZeroU16,
+        results: &[Result<u8, Refusal>],
+    ) {
+        let v3 = || {
+            let code = |result: &Result<u8, Refusal>| match result {
+                Ok(granted) => v3::SubscribeReturnCode::Success(qos(*granted)),
+                Err(_) => v3::SubscribeReturnCode::Failure,
+            };
+            let status = results.iter().map(code).collect();
+            v3::Packet::SubscribeAck { packet_id, status }
+        };
+        self.send(io, v3, || {
+            let code = |result: &Result<u8, Refusal>| match result.as_ref().map_err(Refusal::code) {
+                Ok(0) => v5::SubscribeAckReason::GrantedQos0,
+                Ok(_) => v5::SubscribeAckReason::GrantedQos1,
+                Err(ErrorCode::IotHubQuotaExceeded) => v5::SubscribeAckReason::QuotaExceeded,
+                Err(ErrorCode::InvalidOperation) => {
+                    v5::SubscribeAckReason::SharedSubscriptionNotSupported
+                }
+                Err(_) => v5::SubscribeAckReason::NotAuthorized,
+            };
+            v5::Packet::SubscribeAck(v5::SubscribeAck {
+                packet_id,
+                properties: Vec::new(),
+                reason_string: results
+                    .iter()
+                    .find_map(|result| result.as_ref().err())
+                    .map(reason_string),
+                status: results.iter().map(code).collect(),
+            })
+        });
+    }
+
+    pub(super) fn unsubscribed(&self, io: &IoRef, packet_id: NonZeroU16, existed: &[bool]) {
+        self.send(
+            io,
+            || v3::Packet::UnsubscribeAck { packet_id },
+            || {
+                let code = |existed: &bool| match existed {
+                    true => v5::UnsubscribeAckReason::Success,
+                    false => v5::UnsubscribeAckReason::NoSubscriptionExisted,
+                };
+                v5::Packet::UnsubscribeAck(v5::UnsubscribeAck {
+                    packet_id,
+                    properties: Vec::new(),
+                    reason_string: None,
+                    status: existed.iter().map(code).collect(),
+                })
+            },
+        );
+    }
+
+    pub(super) fn pong(&self, io: &IoRef) {
+        self.send(io, || v3::Packet::PingResponse, || v5::Packet::PingResponse);
+    }
+
+    /// Tells a client of MQTT 5 why its connection ends.
+    pub(super) fn disconnect(&self, io: &IoRef, ending: &Ending) {
+        if let (Wire::V5(codec), Some(reason_code)) = (&self.wire, ending.code()) {
+            let packet = v5::Disconnect {
+                reason_code,
+                reason_string: Some(reason_string(ending)),
+                ..v5::Disconnect::default()
+            };
+            let _ = io.encode(v5::Packet::Disconnect(Box::new(packet)).into(), codec);
+        }
+    }
+
+    /// # Errors
+    /// The packet would be larger than the client allows.
+    pub(super) fn publish(
+        &self,
+        io: &IoRef,
+        outgoing: &Outgoing,
+        packet_id: Option<NonZeroU16>,
+        now: impl FnOnce() -> Timestamp,
+    ) -> Result<(), EncodeError> {
+        let message = outgoing.publish();
+        let (topic, payload) = (
+            string(&message.topic),
+            Some(Bytes::copy_from_slice(&message.payload)),
+        );
+        let (qos, retain, payload_size) = (
+            qos(outgoing.qos),
+            outgoing.retain,
+            message.payload.len() as u32,
+        );
+        let codec = match &self.wire {
+            Wire::V5(codec) => codec,
+            Wire::V3(codec) => {
+                let packet = v3::Publish {
+                    dup: false,
+                    retain,
+                    qos,
+                    topic,
+                    packet_id,
+                    payload_size,
+                };
+                return io.encode(v3::Encoded::Publish(packet, payload), codec);
+            }
+        };
+        let remaining = message
+            .expires_at
+            .map(|at| at.since(now()).as_millis().div_ceil(1000).max(1));
+        let user_properties = message
+            .user_properties
+            .iter()
+            .map(|(name, value)| (string(name), string(value)));
+        let properties = v5::PublishProperties {
+            topic_alias: None,
+            correlation_data: message
+                .correlation_data
+                .as_deref()
+                .map(Bytes::copy_from_slice),
+            message_expiry_interval: remaining.and_then(|seconds| seconds.try_into().ok()),
+            content_type: message.content_type.as_deref().map(string),
+            user_properties: user_properties.collect(),
+            is_utf8_payload: message.is_utf8,
+            response_topic: message.response_topic.as_deref().map(string),
+            subscription_ids: outgoing
+                .identifiers
+                .iter()
+                .copied()
+                .filter_map(NonZeroU32::new)
+                .collect(),
+        };
+        let packet = v5::Publish {
+            dup: false,
+            retain,
+            qos,
+            packet_id,
+            topic,
+            payload_size,
+            properties,
+        };
+        io.encode(v5::Encoded::Publish(packet, payload), codec)
+    }
+}
+
+fn qos(level: u8) -> QoS {
+    if level == 0 {
+        QoS::AtMostOnce
+    } else {
+        QoS::AtLeastOnce
+    }
+}
+
+fn string(text: &str) -> ByteString {
+    ByteString::from(text)
+}
+
+fn reason_string(cause: &impl ToString) -> ByteString {
+    ByteString::from(cause.to_string())
+}
+
+fn connack_v3(return_code: v3::ConnectAckReason, session_present: bool) -> v3::Packet {
+    v3::Packet::ConnectAck(v3::ConnectAck {
+        return_code,
+        session_present,
+    })
+}
+
+fn refusal_v5(reason_code: v5::ConnectAckReason, reason_string: Option<ByteString>) -> v5::Packet {
+    v5::Packet::ConnectAck(Box::new(v5::ConnectAck {
+        reason_code,
+        reason_string,
+        ..v5::ConnectAck::default()
+    }))
+}
