@@ -42,24 +42,34 @@ pub(crate) async fn carry(
     let (mut reader, mut writer) = stream.split();
     let steps = AtomicU64::new(0);
     let mut sending = pin!(send(input, &mut writer, &steps));
+    let mut is_sent = false;
     let received = {
         let mut receiving = pin!(receive(&mut reader, output));
         tokio::select! {
             received = &mut receiving => received,
-            sent = &mut sending => return match sent {
-                Ok(()) => receiving.await,
-                Err(error) => Err(error),
-            },
+            sent = &mut sending => {
+                sent?;
+                is_sent = true;
+                Ok(receiving.await?)
+            }
         }
     };
     match received {
         Ok(()) => {
             let mut nothing = [0];
-            tokio::select! {
-                sent = sending => sent,
-                _ = reader.read(&mut nothing) => Ok(()),
-                () = idle(&steps), if until == Until::RemoteClosed => Ok(()),
+            let mut reset = reader.read(&mut nothing);
+            if !is_sent {
+                tokio::select! {
+                    sent = sending => sent?,
+                    _ = &mut reset => return Ok(()),
+                    () = idle(&steps), if until == Until::RemoteClosed => return Ok(()),
+                }
             }
+            // The process exits next, with whatever is still queued. The agent resets the stream once it has it all.
+            if until == Until::RemoteClosed {
+                let _ = reset.await;
+            }
+            Ok(())
         }
         Err(error @ TunnelError::Local(_)) => {
             let _ = tokio::time::timeout(LAST_ANSWER_TIMEOUT, sending).await;
