@@ -16,6 +16,7 @@ mod cluster;
 mod file;
 mod hub;
 mod hub_move;
+mod login;
 pub mod monitor;
 mod policy;
 pub mod provisioning;
@@ -33,6 +34,7 @@ pub use cluster::{ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, Re
 pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileStatus};
 pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubStatus, NewHub};
 pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
+pub use login::MqttLogin;
 pub use policy::{Policy, PolicyUpdate};
 pub use recovery::{HubRescue, RescuePlan, RescuedPartition, RestoredHub};
 pub use routing::{Endpoint, Enrichment, Route, RouteTestMessage, RouteTestResult, Routing};

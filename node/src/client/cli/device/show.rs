@@ -4,10 +4,12 @@ mod connection;
 
 use anyhow::Context as _;
 use clap::Args;
+use roost_admin::MqttLogin;
 use roost_admin::monitor::Connection;
+use roost_model::Identity;
 
 use crate::client::cli::identity::IdentityArgs;
-use crate::client::service::{KeyKind, ServiceClient, TargetArgs};
+use crate::client::service::{KeyKind, Received, ServiceClient, TargetArgs};
 use crate::output::{Paint, one_line, pretty_json, say, tell};
 use connection::{connection_line, ending_line, history_table, trouble_line};
 
@@ -31,9 +33,13 @@ impl ShowArgs {
         let identity = self.identity.identity();
         let mut device = client.identity(&identity).await?;
         let connection = client.connection(&identity).await?;
+        let login = mqtt_login(&client, &identity).await?;
         if self.json {
             if let Some(document) = device.document.as_object_mut() {
                 document.insert("connection".to_owned(), connection);
+                if let Some(login) = login {
+                    document.insert("mqtt".to_owned(), serde_json::to_value(login)?);
+                }
             }
             say!("{}", pretty_json(&device.document)?);
             return Ok(());
@@ -43,6 +49,7 @@ impl ShowArgs {
         let connected = connection_line(&connection);
         let ended = ending_line(&connection);
         let troubles = Vec::from_iter(connection.trouble.iter().map(trouble_line));
+        let profile = login.as_ref().and_then(|login| login.profile.as_deref());
         let paint = Paint::stdout();
         say!("{}", paint.strong(&identity));
         let mut lines = vec![
@@ -55,6 +62,8 @@ impl ShowArgs {
             ("last ended", ended.as_str()),
             ("last activity", device.text("lastActivityTime")),
             ("authentication", device.authentication()),
+            ("profile", profile.unwrap_or_default()),
+            ("MQTT password", login.as_deref().map_or("", passwords)),
             ("generation", device.text("generationId")),
             ("etag", device.text("etag")),
         ]);
@@ -75,5 +84,33 @@ impl ShowArgs {
             tell!("\n{}", history_table(&connection.history).indented(2));
         }
         Ok(())
+    }
+}
+
+/// None for a module, for a device without a profile or password, and at a node of an earlier release.
+async fn mqtt_login(
+    client: &ServiceClient,
+    identity: &Identity,
+) -> anyhow::Result<Option<Received<MqttLogin>>> {
+    if identity.module.is_some() {
+        return Ok(None);
+    }
+    let login: Received<MqttLogin> = match client
+        .get(&["devices", identity.device.as_str(), "mqtt"], &[])
+        .await
+    {
+        Err(error) if error.is_not_found() => return Ok(None),
+        answer => answer?.json().await?,
+    };
+    let is_set = login.profile.is_some() || login.primary_password || login.secondary_password;
+    Ok(is_set.then_some(login))
+}
+
+fn passwords(login: &MqttLogin) -> &'static str {
+    match (login.primary_password, login.secondary_password) {
+        (true, true) => "primary and secondary",
+        (true, false) => "primary",
+        (false, true) => "secondary",
+        (false, false) => "none",
     }
 }
