@@ -4,6 +4,7 @@ mod connection_string;
 mod create;
 mod delete;
 mod list;
+mod login;
 mod regenerate_key;
 mod show;
 
@@ -13,6 +14,9 @@ const EXAMPLES: &str = "\
 Examples:
   roost device create thermostat-1             prints the device's connection string
   roost device create d1 d2 d3 --disabled
+  roost device create lamp-1 --profile tasmota for plain MQTT; prints its password
+  roost device set-profile lamp-1 device
+  roost device password lamp-1 --key secondary
   roost device list
   roost device show thermostat-1 --json
   roost device connection-string thermostat-1
@@ -35,6 +39,8 @@ enum DeviceCommand {
     Delete(delete::DeleteArgs),
     ConnectionString(connection_string::ConnectionStringArgs),
     RegenerateKey(regenerate_key::RegenerateKeyArgs),
+    SetProfile(login::SetProfileArgs),
+    Password(login::PasswordArgs),
 }
 
 impl DeviceArgs {
@@ -46,6 +52,8 @@ impl DeviceArgs {
             DeviceCommand::Delete(args) => args.execute().await,
             DeviceCommand::ConnectionString(args) => args.execute().await,
             DeviceCommand::RegenerateKey(args) => args.execute().await,
+            DeviceCommand::SetProfile(args) => args.execute().await,
+            DeviceCommand::Password(args) => args.execute().await,
         }
     }
 }

@@ -1,8 +1,10 @@
 //! `roost import`
 
+mod mosquitto;
+
 use std::path::{Path, PathBuf};
 
-use anyhow::{bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 
 use crate::client::service::{ServiceClient, TargetArgs};
@@ -19,6 +21,7 @@ Examples:
   roost import devices.txt --errors failed.txt
   roost import devices.txt --first-line 250001     go on where an import was interrupted
   roost import - < devices.txt
+  roost import --mosquitto-passwords /etc/mosquitto/passwd --profile device
 
 The file is what `roost export` or an export of an Azure IoT hub gives: one JSON document a line,
 each a device or a module, with an importMode if it is to be anything but createOrUpdate. Documents
@@ -30,8 +33,21 @@ line names the columns (id, status, …) are read as well.";
 #[command(after_help = EXAMPLES)]
 pub(super) struct ImportArgs {
     /// The file, as an export writes it; `-` is standard input
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[arg(value_name = "FILE", required_unless_present = "mosquitto_passwords")]
+    file: Option<PathBuf>,
+
+    /// Instead, make each user of a mosquitto password file a device that keeps its password
+    #[arg(long, value_name = "FILE", requires = "profile", conflicts_with_all = ["file", "errors", "first_line"])]
+    mosquitto_passwords: Option<PathBuf>,
+
+    /// The profile of these devices (`roost profile list`)
+    #[arg(
+        long,
+        value_name = "NAME",
+        requires = "mosquitto_passwords",
+        conflicts_with = "file"
+    )]
+    profile: Option<String>,
 
     /// Where to write the lines that failed, and why [default: FILE.errors]
     #[arg(long, value_name = "FILE")]
@@ -47,14 +63,19 @@ pub(super) struct ImportArgs {
 
 impl ImportArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
+        if let (Some(passwords), Some(profile)) = (&self.mosquitto_passwords, &self.profile) {
+            let client = ServiceClient::new(&self.target.resolve()?)?;
+            return mosquitto::import(&client, passwords, profile).await;
+        }
+        let file = self.file.context("name a file to import")?;
         ensure!(
-            !backup::is_backup(&self.file),
+            !backup::is_backup(&file),
             "{} is a backup, not a list of devices: `roost restore` reads it",
-            files::shown(&self.file, "input")
+            files::shown(&file, "input")
         );
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let errors = self.errors.unwrap_or_else(|| errors_beside(&self.file));
-        let import = Import::new(client, &self.file, &errors, self.first_line)?;
+        let errors = self.errors.unwrap_or_else(|| errors_beside(&file));
+        let import = Import::new(client, &file, &errors, self.first_line)?;
         let imported = import.run().await?;
         if !imported.passed_over.is_empty() {
             let parts = imported.passed_over.join(" and ");
