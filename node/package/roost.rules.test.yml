@@ -187,3 +187,58 @@ tests:
           - exp_labels: { severity: critical, hub: a.example }
             exp_annotations:
               summary: "replicas of a.example hold different rows; `roost cluster status` names them"
+  - name: a consumer stops, another keeps up, and a tool has left the default group
+    interval: 1m
+    input_series:
+      - { series: 'roost_consumer_lag_seconds{hub="a.example",group="billing",partition="0",basis="departed"}', values: 0+60x30 }
+      - { series: 'roost_consumer_lag_seconds{hub="a.example",group="billing",partition="1",basis="reader"}', values: 0+0x30 }
+      - { series: 'roost_consumer_lag_seconds{hub="a.example",group="archive",partition="0",basis="checkpoint"}', values: 30+0x30 }
+      - { series: 'roost_consumer_lag_seconds{hub="a.example",group="$Default",partition="0",basis="departed"}', values: 0+60x30 }
+    alert_rule_test:
+      - { alertname: RoostConsumerLags, eval_time: 19m, exp_alerts: [] }
+      - alertname: RoostConsumerLags
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a.example, group: billing }
+            exp_annotations:
+              summary: "consumer group billing of a.example is 25m 0s behind; `roost lag` says where"
+  - name: limits that are enforced for long, only counted, or passed for a moment
+    interval: 1m
+    input_series:
+      - { series: 'roost_throttled_total{hub="a.example",limit="telemetry_per_second",mode="enforce"}', values: 0+100x20 }
+      - { series: 'roost_throttled_total{hub="a.example",limit="twins_per_second",mode="count"}', values: 0+100x20 }
+      - { series: 'roost_throttled_total{hub="a.example",limit="jobs_per_second",mode="enforce"}', values: 0 9+0x19 }
+      - { series: 'roost_throttled_total{hub="b.example",limit="daily_messages",mode="enforce"}', values: 0+0x17 5 10 15 }
+    alert_rule_test:
+      - alertname: RoostThrottled
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a.example, limit: telemetry_per_second }
+            exp_annotations:
+              summary: "a.example stays above throttle.telemetry_per_second; `roost events --text throttle` says who"
+      - alertname: RoostDailyQuotaUsedUp
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: b.example }
+            exp_annotations:
+              summary: "b.example refuses telemetry until 00:00 UTC: raise throttle.daily_messages"
+  - name: one hub is overloaded and loses changes, another has had a short rush
+    interval: 1m
+    input_series:
+      - { series: 'roost_admission_refused_total{hub="a.example"}', values: 0+500x15 }
+      - { series: 'roost_admission_refused_total{hub="b.example"}', values: 0 900+0x14 }
+      - { series: 'roost_audit_changes_total{hub="a.example",result="lost"}', values: 0+0x12 3 3 3 }
+      - { series: 'roost_audit_changes_total{hub="b.example",result="stored"}', values: 0+5x15 }
+    alert_rule_test:
+      - alertname: RoostOverloaded
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a.example }
+            exp_annotations:
+              summary: "the leaders of a.example turn new connections away: more devices connect than the nodes can serve"
+      - alertname: RoostAuditChangesLost
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a.example }
+            exp_annotations:
+              summary: "changes of a.example are missing from its audit log; the nodes' logs have them"

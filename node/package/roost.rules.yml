@@ -118,3 +118,34 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "files of {{ $labels.hub }} wait for its object store; `roost files status` says why"
+      - alert: RoostConsumerLags
+        # Tools read `$Default` for a short look, so a reader that has left it is no consumer.
+        expr: >-
+          max by (hub, group) (roost_consumer_lag_seconds unless roost_consumer_lag_seconds{group="$Default", basis="departed"})
+          > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "consumer group {{ $labels.group }} of {{ $labels.hub }} is {{ $value | humanizeDuration }} behind; `roost lag` says where"
+      - alert: RoostThrottled
+        expr: sum by (hub, limit) (rate(roost_throttled_total{mode="enforce"}[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.hub }} stays above throttle.{{ $labels.limit }}; `roost events --text throttle` says who"
+      - alert: RoostDailyQuotaUsedUp
+        expr: sum by (hub) (rate(roost_throttled_total{mode="enforce", limit="daily_messages"}[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.hub }} refuses telemetry until 00:00 UTC: raise throttle.daily_messages"
+      - alert: RoostOverloaded
+        expr: sum by (hub) (rate(roost_admission_refused_total[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "the leaders of {{ $labels.hub }} turn new connections away: more devices connect than the nodes can serve"
+      - alert: RoostAuditChangesLost
+        expr: sum by (hub) (increase(roost_audit_changes_total{result="lost"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "changes of {{ $labels.hub }} are missing from its audit log; the nodes' logs have them"

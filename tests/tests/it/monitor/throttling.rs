@@ -122,8 +122,12 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
 
     println!("three nodes together pass what the limit allows");
     roost(&hub, "hub set throttle.mode=enforce").await;
-    for owner in &owners {
-        assert_eq!(flood(owner, &lamp).await, 429_001);
+    // HTTPS is throttled at the partition's leader, so the devices are spread over the partitions.
+    let mut sensors = Vec::new();
+    for number in 0..12 {
+        let sensor = hub.device(&format!("sensor-{number}")).await;
+        assert_eq!(flood(&owners[0], &sensor).await, 429_001);
+        sensors.push(sensor);
     }
     let (began, mut passed) = (Instant::now(), 0);
     while began.elapsed().as_secs() < 4 || passed == 0 {
