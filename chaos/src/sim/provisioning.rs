@@ -1,0 +1,339 @@
+//! A device changes hubs, and after each write of that operation a node crashes or stalls. In the end there is one
+//! enabled identity in one hub, its twin is whole, and the device's poll is answered.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use roost_actors::sink::Confinement;
+use roost_cluster::blocking::InPlace;
+use roost_cluster::{FIRST_UNIT, Role};
+use roost_edge::{Credential, Edge};
+use roost_model::kv::{Key, Keyspace};
+use roost_model::{
+    ConnectionString, ETag, HubName, Identity, NodeId, Permissions, Precondition, SymmetricKey,
+    Timestamp, UnitId, partition_of, sign,
+};
+use roost_provisioning::{Administration, Applicant, DeviceAddress, EnrollmentKind, Webhook};
+use serde_json::{Value, json};
+
+use super::disk::Loss;
+use super::hubs::{Schedule, SimHubs};
+use super::node::Standstill;
+use super::stories::{LIMIT, done, formed, pass};
+use super::world::{HUB, SECOND_HUB, World};
+
+const SCOPE: &str = "0sim";
+const DEVICE: &str = "pump";
+/// The writes of a change of hubs: six of the registration's row, two of the old identity and two of the new one.
+const WRITES: usize = 10;
+
+/// A webhook that names the hub in it.
+#[derive(Debug)]
+struct Allocator(Mutex<&'static str>);
+
+struct Story {
+    world: World,
+    second: UnitId,
+    allocator: Arc<Allocator>,
+    /// By node, with the provisioning service of its process.
+    edges: Vec<(NodeId, Edge)>,
+}
+
+impl Webhook for Allocator {
+    fn post<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a str,
+        _: usize,
+        _: Option<Confinement>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
+        let answer = json!({"iotHubHostName": *self.0.lock()});
+        Box::pin(async move { Ok(answer.to_string().into_bytes()) })
+    }
+}
+
+fn key() -> SymmetricKey {
+    [7; 32].into()
+}
+
+fn device() -> Identity {
+    DEVICE.parse().unwrap()
+}
+
+fn applicant(edge: &Edge) -> Applicant {
+    let resource = format!("{SCOPE}/registrations/{DEVICE}");
+    let token = sign(
+        &resource,
+        &key(),
+        Timestamp::from_secs(u32::MAX.into()),
+        None,
+    );
+    Applicant::new(
+        edge,
+        DeviceAddress::parse(&resource).unwrap(),
+        Credential::Sas(token),
+    )
+    .unwrap()
+}
+
+async fn enroll(edge: Edge) {
+    let service = Administration::new(edge.pinned(), Permissions::ALL);
+    let scope = serde_json::from_value(json!({"idScope": SCOPE}));
+    service.update(scope.unwrap()).await.unwrap();
+    let policies = edge.named(SECOND_HUB).unwrap().client().policies();
+    let owner = policies
+        .iter()
+        .find(|one| one.permissions == Permissions::ALL)
+        .unwrap();
+    let text = ConnectionString::policy(
+        HubName::parse(SECOND_HUB).unwrap(),
+        &owner.name,
+        owner.primary.clone(),
+    );
+    let link = serde_json::from_value(json!({"connectionString": text.to_string()}));
+    service.link(SECOND_HUB, link.unwrap()).await.unwrap();
+    let enrollment = serde_json::from_value(json!({
+        "attestation": {"symmetricKey": {"primaryKey": key().to_base64()}},
+        "initialTwin": {"tags": {"site": "north"}, "properties": {"desired": {"interval": 5}}},
+        "customAllocationDefinition": {"webhookUrl": "https://allocator.invalid/"},
+    }));
+    let put = service.put_enrollment(
+        EnrollmentKind::Individual,
+        DEVICE,
+        enrollment.unwrap(),
+        Precondition::None,
+    );
+    put.await.unwrap();
+}
+
+impl Story {
+    /// The device is assigned to the first hub.
+    fn new(name: &str) -> Story {
+        let mut world = formed(1, name);
+        let schedule = Schedule {
+            partitions: 3,
+            created_after: 0,
+            deleted_after: None,
+            recreated: false,
+        };
+        let mut hubs = SimHubs::new(1, &world, Some(schedule)).unwrap();
+        assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
+        let second = hubs.living().nth(1).unwrap().id;
+        pass(&mut world, 10_000);
+        let allocator = Arc::new(Allocator(Mutex::new(HUB)));
+        let mut story = Story {
+            world,
+            second,
+            allocator,
+            edges: Vec::new(),
+        };
+        for node in (1..=3).map(NodeId) {
+            story.start_service(node);
+        }
+        story.run(NodeId(1), enroll);
+        story.move_to(NodeId(1), HUB);
+        story
+    }
+
+    fn start_service(&mut self, node: NodeId) {
+        let edge = self.world.nodes[&node].services().unwrap().edge.clone();
+        let edge = roost_provisioning::with_webhook(edge, self.allocator.clone());
+        let resuming = roost_provisioning::resume_registrations(edge.clone(), Default::default());
+        self.world.nodes[&node].spawn(resuming);
+        self.edges.push((node, edge));
+    }
+
+    fn edge(&self, node: NodeId) -> Edge {
+        self.edges
+            .iter()
+            .find(|(id, _)| *id == node)
+            .unwrap()
+            .1
+            .clone()
+    }
+
+    fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        &mut self,
+        node: NodeId,
+        task: impl FnOnce(Edge) -> F,
+    ) -> T {
+        let result = done(&self.world.nodes[&node], task(self.edge(node)));
+        assert!(
+            self.world
+                .run_until(LIMIT, |_| result.lock().is_some())
+                .unwrap()
+        );
+        result.lock().take().unwrap()
+    }
+
+    fn begin_move(&mut self, node: NodeId, hub: &'static str) {
+        *self.allocator.0.lock() = hub;
+        let edge = self.edge(node);
+        self.world.nodes[&node].spawn(async move { drop(applicant(&edge).register(b"").await) });
+    }
+
+    fn move_to(&mut self, node: NodeId, hub: &'static str) {
+        *self.allocator.0.lock() = hub;
+        self.run(node, async |edge| {
+            drop(applicant(&edge).register(b"").await.unwrap())
+        });
+        self.assert_assigned(node, hub, true);
+    }
+
+    /// What each node has of the registration and of both identities.
+    fn versions(&self) -> Vec<(NodeId, (usize, Option<ETag>))> {
+        let mut versions = Vec::new();
+        for (id, node) in &self.world.nodes {
+            for (place, hub) in [FIRST_UNIT, self.second].into_iter().enumerate() {
+                let replicas = node.replicas(hub);
+                let home = partition_of(&device().device, replicas.len() as u16);
+                let reader = replicas
+                    .iter()
+                    .find(|one| one.id() == home)
+                    .unwrap()
+                    .reader();
+                versions.push((
+                    *id,
+                    (
+                        place,
+                        reader.identity(&device()).unwrap().map(|one| one.etag),
+                    ),
+                ));
+                if hub == FIRST_UNIT {
+                    let row = reader
+                        .entry(&Key::new(Keyspace::Registration, DEVICE))
+                        .unwrap();
+                    versions.push((*id, (2, row.map(|row| row.etag))));
+                }
+            }
+        }
+        versions
+    }
+
+    /// Begins a move at a node and runs until its `count`th write. Gives the node that has applied that first.
+    fn move_until(&mut self, node: NodeId, hub: &'static str, count: usize) -> NodeId {
+        let mut seen: BTreeSet<_> = self
+            .versions()
+            .into_iter()
+            .map(|(_, version)| version)
+            .collect();
+        let (before, end) = (seen.len(), self.world.time.now() + LIMIT.as_millis() as u64);
+        self.begin_move(node, hub);
+        loop {
+            self.world.step().unwrap();
+            assert!(
+                self.world.time.now() < end,
+                "a move has fewer than {count} writes"
+            );
+            for (node, version) in self.versions() {
+                if seen.insert(version) && seen.len() == before + count {
+                    return node;
+                }
+            }
+        }
+    }
+
+    fn leader_of_registration(&self) -> NodeId {
+        let leads = self.world.nodes.values().find(|node| {
+            let replicas = node.replicas(FIRST_UNIT);
+            let home = partition_of(&device().device, replicas.len() as u16);
+            replicas
+                .iter()
+                .any(|one| one.id() == home && matches!(*one.role().borrow(), Role::Leader { .. }))
+        });
+        leads.unwrap().id()
+    }
+
+    /// Waits for the end of the operation: by the device's polls, or else by reads that resume nothing.
+    fn assert_assigned(&mut self, node: NodeId, hub: &'static str, is_polled: bool) {
+        let identities = self.run(node, async move |edge| {
+            let service = Administration::new(edge.pinned(), Permissions::ALL);
+            let state = loop {
+                let state = match is_polled {
+                    true => applicant(&edge)
+                        .poll("0")
+                        .await
+                        .map(|reply| reply.document().registration_state.clone()),
+                    false => service.registration(DEVICE).await,
+                };
+                match state {
+                    Ok(state) if state.status != "assigning" => break state,
+                    Err(error) if !error.is_transient() => panic!("{error}"),
+                    _ => tokio::time::sleep(Duration::from_millis(200)).await,
+                }
+            };
+            assert_eq!(state.assigned_hub.as_deref(), Some(hub), "{state:?}");
+            let mut identities = Vec::new();
+            for name in [HUB, SECOND_HUB] {
+                match edge.named(name).unwrap().client().twin(&device()).await {
+                    Ok(view) => {
+                        identities.push((name, serde_json::to_value(view.document()).unwrap()))
+                    }
+                    Err(error) => assert_eq!(error.code().http_status(), 404, "{error}"),
+                }
+            }
+            identities
+        });
+        let enabled: Vec<&(&str, Value)> = identities
+            .iter()
+            .filter(|(_, twin)| twin["status"] == "enabled")
+            .collect();
+        let [(name, twin)] = enabled.as_slice() else {
+            panic!("{identities:?}");
+        };
+        assert_eq!((*name, &twin["tags"]["site"]), (hub, &json!("north")));
+        assert_eq!(twin["properties"]["desired"]["interval"], 5);
+    }
+}
+
+fn another(node: NodeId) -> NodeId {
+    NodeId(node.0 % 3 + 1)
+}
+
+#[test]
+fn a_change_of_hubs_ends_whole_when_a_leader_crashes_after_any_write() {
+    let _in_place = InPlace::enter();
+    let mut story = Story::new("provisioning-crash");
+    for count in 1..=WRITES {
+        for (hub, is_polled) in [(SECOND_HUB, true), (HUB, false)] {
+            // The leader of the registration runs the operation, so that most crashes end that too.
+            let leader = story.move_until(story.leader_of_registration(), hub, count);
+            story.edges.retain(|(node, _)| *node != leader);
+            story.world.crash(leader, Loss::Unsynced).unwrap();
+            story.assert_assigned(another(leader), hub, is_polled);
+            story.world.start(leader).unwrap();
+            assert!(
+                story
+                    .world
+                    .run_until(LIMIT, |world| world.is_ready())
+                    .unwrap()
+            );
+            story.start_service(leader);
+            pass(&mut story.world, 2_000);
+        }
+    }
+}
+
+#[test]
+fn a_node_that_stalls_after_any_write_does_no_harm_when_the_device_has_moved_back() {
+    let _in_place = InPlace::enter();
+    let mut story = Story::new("provisioning-stall");
+    for count in 1..=WRITES {
+        let late = another(story.leader_of_registration());
+        story.move_until(late, SECOND_HUB, count);
+        story
+            .world
+            .nodes
+            .get_mut(&late)
+            .unwrap()
+            .hold(Some(Standstill::Machine));
+        story.assert_assigned(another(late), SECOND_HUB, true);
+        story.move_to(another(late), HUB);
+        story.world.nodes.get_mut(&late).unwrap().hold(None);
+        pass(&mut story.world, 5_000);
+        story.assert_assigned(another(late), HUB, true);
+    }
+}
