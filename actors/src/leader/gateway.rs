@@ -182,11 +182,10 @@ async fn revalidate(
     let grants = leadership.read(|reader| {
         let mut grants = BTreeSet::new();
         reader.session_names_where(|session| {
-            match &session.grant {
-                Grant::Gateway(grant) if !grants.contains(grant) => {
-                    drop(grants.insert(grant.clone()))
-                }
-                _ => {}
+            if let Grant::Gateway(grant) = &session.grant
+                && !grants.contains(grant)
+            {
+                grants.insert(grant.clone());
             }
             false
         })?;
