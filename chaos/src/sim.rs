@@ -26,6 +26,8 @@ mod network;
 mod node;
 mod operator;
 mod plan;
+#[cfg(test)]
+mod provisioning;
 mod random;
 mod rollback;
 mod room;

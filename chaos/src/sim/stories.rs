@@ -41,9 +41,9 @@ use super::world::{NODES, PARTITIONS, World};
 use super::{operator, run};
 use crate::entropy;
 
-const LIMIT: Duration = Duration::from_secs(60);
+pub(super) const LIMIT: Duration = Duration::from_secs(60);
 
-fn formed(seed: u64, name: &str) -> World {
+pub(super) fn formed(seed: u64, name: &str) -> World {
     formed_by((1..=NODES).collect(), seed, name)
 }
 
@@ -237,7 +237,7 @@ fn a_session_that_was_given_up_ends_as_soon_as_its_edge_can_be_told() {
 }
 
 /// Has a node do something; filled with what it comes to.
-fn done<T: Send + 'static>(
+pub(super) fn done<T: Send + 'static>(
     node: &SimNode,
     task: impl Future<Output = T> + Send + 'static,
 ) -> Arc<Mutex<Option<T>>> {
@@ -274,7 +274,7 @@ fn command<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     result.lock().take().unwrap()
 }
 
-fn pass(world: &mut World, milliseconds: u64) {
+pub(super) fn pass(world: &mut World, milliseconds: u64) {
     let end = world.time.now() + milliseconds;
     assert!(
         world
