@@ -1,7 +1,8 @@
 //! Cloud-to-device messages from a back end.
 
-use roost_actors::client::{HubClient, HubError, MessageDraft};
+use roost_actors::client::{HubClient, MessageDraft};
 use roost_edge::Refusal;
+use roost_model::Identity;
 use roost_model::throttle::OperationClass;
 
 use super::{Connection, Done};
@@ -27,7 +28,7 @@ impl Connection {
             Done::Outcome {
                 link,
                 delivery: id,
-                result: enqueued.map_err(Refusal::from),
+                result: enqueued,
             }
         });
     }
@@ -37,15 +38,25 @@ async fn enqueue(
     hub: &HubClient,
     addressed: Addressed,
     draft: MessageDraft,
-) -> Result<(), HubError> {
+) -> Result<(), Refusal> {
     let Addressed { to, otherwise } = addressed;
     let Some(otherwise) = otherwise else {
-        return hub.enqueue(&to, draft).await.map(drop);
+        return check_and_enqueue(hub, &to, draft).await;
     };
-    match hub.enqueue(&to, draft.clone()).await {
+    match check_and_enqueue(hub, &to, draft.clone()).await {
         Err(missing) if missing.code().http_status() == 404 => {
-            hub.enqueue(&otherwise, draft).await.map(drop)
+            check_and_enqueue(hub, &otherwise, draft).await
         }
-        enqueued => enqueued.map(drop),
+        enqueued => enqueued,
     }
+}
+
+async fn check_and_enqueue(
+    hub: &HubClient,
+    to: &Identity,
+    draft: MessageDraft,
+) -> Result<(), Refusal> {
+    roost_broker::check_command(hub, to, &draft.content).await?;
+    hub.enqueue(to, draft).await?;
+    Ok(())
 }
