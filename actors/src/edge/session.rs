@@ -29,7 +29,7 @@ use crate::wire::session::{
 use crate::wire::trouble::TroubleKind;
 
 /// How long a connection waits for the hub's rate of connects.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
+const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const SUBSCRIBE_DEADLINE: Duration = Duration::from_secs(8);
 
 /// The parameters of a device's connection.
@@ -82,7 +82,7 @@ impl DeviceClient {
             identity: Some(identity),
             device: None,
         };
-        self.context.throttle(demand, CONNECT_PATIENCE).await?;
+        self.context.throttle(demand, THROTTLE_TIMEOUT).await?;
         self.context
             .newcomer_turn(self.context.home(identity)?)
             .await

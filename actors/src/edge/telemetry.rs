@@ -21,7 +21,7 @@ use crate::wire::telemetry::SendEvents;
 use crate::wire::trouble::TroubleKind;
 
 /// How long an event waits for the hub's rate.
-const THROTTLE_PATIENCE: Duration = Duration::from_secs(30);
+const THROTTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const SEND_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Resolves when an event is durable on a majority.
@@ -74,7 +74,7 @@ impl DeviceClient {
         };
         let passed = match may_wait && self.context.is_throttling() {
             // Boxed, so that the future of a send without limits stays small.
-            true => Box::pin(self.context.throttle(demand, THROTTLE_PATIENCE)).await,
+            true => Box::pin(self.context.throttle(demand, THROTTLE_TIMEOUT)).await,
             false => self.context.try_throttle(demand),
         };
         passed.map_err(SendFailure::Throttled)?;

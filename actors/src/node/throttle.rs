@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use metrics::{Unit, counter, describe_counter, describe_gauge};
 use parking_lot::Mutex;
-use roost_model::feed::{Category, Operation};
+use roost_model::feed::{Category, Operation, Severity};
 use roost_model::throttle::OperationClass;
 use roost_model::{ErrorCode, Identity};
 use tokio::time::{Instant, sleep, timeout};
@@ -100,11 +100,11 @@ impl Context {
         Ok(())
     }
 
-    /// Lets operations pass as soon as the rates allow, and refuses them after `patience`.
+    /// Lets operations pass as soon as the rates allow, and refuses them after `longest_wait`.
     pub(crate) async fn throttle(
         &self,
         demand: Demand<'_>,
-        patience: Duration,
+        longest_wait: Duration,
     ) -> Result<(), Throttled> {
         if !self.is_throttling() {
             return Ok(());
@@ -124,7 +124,7 @@ impl Context {
         if let Err(limit) = self.take_first(&demand)
             && let Err(throttled) = self.exceeded(&demand, demand.class.setting(), limit)
         {
-            timeout(patience, self.wait_for_token(&demand))
+            timeout(longest_wait, self.wait_for_token(&demand))
                 .await
                 .map_err(|_| throttled)?;
         }
@@ -145,6 +145,11 @@ impl Context {
     fn check_quota(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
         let state = self.throttle.state.lock();
         let (setting, limit, used) = match (demand.class, state.connections, state.daily_messages) {
+            (OperationClass::Connect, ..)
+                if demand.identity.is_some_and(|one| self.is_attached(one)) =>
+            {
+                return Ok(());
+            }
             (OperationClass::Connect, Some(limit), _) => (
                 CONNECTIONS,
                 limit,
@@ -160,6 +165,16 @@ impl Context {
             true => Ok(()),
             false => self.exceeded(demand, setting, limit),
         }
+    }
+
+    /// A device that replaces its own connection adds none.
+    fn is_attached(&self, identity: &Identity) -> bool {
+        let Some(home) = self.partition_of(identity) else {
+            return false;
+        };
+        let replica = self.hub.partition(home);
+        self.sessions.contains(home, identity)
+            || replica.is_some_and(|replica| replica.reader().session_epoch(identity).is_some())
     }
 
     fn count_messages(&self, demand: &Demand<'_>) {
@@ -238,9 +253,12 @@ impl Context {
         };
         let error = HubError::from(throttled);
         let operation = Operation::new(category(demand), "throttle");
-        let operation = operation
+        let mut operation = operation
             .failed(error.code(), &error.to_string())
             .with("mode", mode);
+        if !limit.is_enforced {
+            operation.level = Severity::Warning;
+        }
         self.record(demand.identity.into_iter().fold(operation, Operation::of));
         if limit.is_enforced {
             Err(throttled)

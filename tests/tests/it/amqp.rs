@@ -6,7 +6,7 @@ mod credentials;
 mod deaf;
 mod deliveries;
 mod event_hubs;
-mod gateway;
+pub(crate) mod gateway;
 mod handshake;
 mod limits;
 mod malformed;

@@ -1,1 +1,51 @@
-//! Admission, throttling and quotas.
+//! More sessions than one request confirms, and a node that dies under them.
+
+use std::time::Duration;
+
+use reqwest::Method;
+use roost_chaos::harness::amqp::Peer;
+use roost_chaos::harness::{Patience, until};
+
+use crate::amqp::gateway::{attach_all, bulk, send_all};
+use crate::fixture::OwnHub;
+
+/// On each gateway: more than 256 in each of the four partitions.
+const DEVICES: usize = 1400;
+
+#[tokio::test]
+async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
+    let mut hub = OwnHub::start("overload", 200, 3, &[("SESSIONS__SESSION_GRACE", "2s")]).await;
+    let host = hub.device("first").await.credential.host.to_string();
+    let [mut staying, mut lost] = [1, 3].map(|node| {
+        let names = Vec::from_iter((0..DEVICES).map(|number| format!("at-{node}-{number}")));
+        let (address, tls) = (hub.node(node).amqp_address(), hub.trust().config());
+        (None::<Peer>, names, move || {
+            Peer::open(address, tls.clone(), Duration::from_secs(60)).unwrap()
+        })
+    });
+    for (peer, names, open) in [&mut staying, &mut lost] {
+        bulk(&hub.owner(), names, "create").await;
+        attach_all(peer.insert(open()), &host, names);
+    }
+
+    hub.kill(3);
+    let (peer, names) = (staying.0.as_mut().unwrap(), &staying.1);
+    send_all(peer, names);
+    let ended = until(
+        "the end of the dead node's sessions",
+        Patience::seconds(90),
+        async || {
+            let statistics = hub.call(Method::GET, "/statistics/service", None).await;
+            let connected = &statistics["connectedDeviceCount"];
+            (*connected == DEVICES)
+                .then_some(())
+                .ok_or_else(|| connected.to_string())
+        },
+    );
+    ended.await.unwrap();
+
+    send_all(peer, names);
+    let log = hub.log(1) + &hub.log(2);
+    assert!(!log.contains("did not survive"), "{log}");
+    assert!(log.matches("not confirmed in time").count() <= 8, "{log}");
+}

@@ -55,6 +55,11 @@ impl Sessions {
         (slot.epoch == epoch && slot.close_reason().is_none()).then(|| Arc::clone(slot))
     }
 
+    pub(crate) fn contains(&self, partition: PartitionId, identity: &Identity) -> bool {
+        let sessions = self.by_partition.get(&partition);
+        sessions.is_some_and(|held| held.contains_key(identity))
+    }
+
     /// Says of each of these sessions of a partition whether it is here and not over.
     pub(crate) fn hold(
         &self,

@@ -1,7 +1,7 @@
 //! As many devices on one connection as a field gateway has.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use reqwest::Method;
 use roost_amqp::codec::delivery_state::DeliveryState;
@@ -9,7 +9,7 @@ use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::Performative;
 use roost_amqp::codec::{Encode as _, Role, Value as Item};
 use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_chaos::harness::{ServiceClient, from_now};
 use roost_model::{Identity, SymmetricKey};
 use roost_mqtt::azure;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ const BULK: usize = 100;
 const FIRST: u32 = 10;
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
-async fn bulk(names: &[String], mode: &str) {
+pub(crate) async fn bulk(hub: &ServiceClient, names: &[String], mode: &str) {
     for part in names.chunks(BULK) {
         let operations: Vec<Value> = part
             .iter()
@@ -40,7 +40,7 @@ async fn bulk(names: &[String], mode: &str) {
                 })
             })
             .collect();
-        let done: Value = owner(0)
+        let done: Value = hub
             .call(Method::POST, "/devices", Some(&json!(operations)))
             .await
             .unwrap();
@@ -48,12 +48,12 @@ async fn bulk(names: &[String], mode: &str) {
     }
 }
 
-fn put_tokens(peer: &mut Peer, names: &[String]) {
+fn put_tokens(peer: &mut Peer, host: &str, names: &[String]) {
     let key = SymmetricKey::from_base64(KEY).unwrap();
     let end = from_now(Duration::from_secs(3_600));
     for name in names {
         let identity: Identity = name.parse().unwrap();
-        let token = azure::password(&file().hostname, &identity, &key, end);
+        let token = azure::password(host, &identity, &key, end);
         let _ = peer.queue_message(0, 0, &frames::put_token(0, &token));
     }
     peer.wire.flush().unwrap();
@@ -102,28 +102,33 @@ fn send(peer: &mut Peer, first: u32, names: &[String]) {
     }
 }
 
+/// Puts a token and opens a link for each of the devices that [`bulk`] has created.
+pub(crate) fn attach_all(peer: &mut Peer, host: &str, names: &[String]) {
+    peer.attach_cbs().unwrap();
+    for part in names.chunks(AT_ONCE) {
+        put_tokens(peer, host, part);
+    }
+    for (first, part) in (FIRST..).step_by(AT_ONCE).zip(names.chunks(AT_ONCE)) {
+        attach(peer, first, part);
+    }
+}
+
+/// Has each attached device send a message, which must be accepted.
+pub(crate) fn send_all(peer: &mut Peer, names: &[String]) {
+    for (first, part) in (FIRST..).step_by(AT_ONCE).zip(names.chunks(AT_ONCE)) {
+        send(peer, first, part);
+    }
+}
+
 #[tokio::test]
 async fn two_thousand_devices_share_a_connection_each_with_a_token_of_its_own() {
     let names: Vec<String> = (0..DEVICES)
         .map(|number| format!("zz-gateway-{number}"))
         .collect();
-    bulk(&names, "create").await;
+    bulk(&owner(0), &names, "create").await;
     let mut peer = RawAmqp::open(node(1));
-    peer.attach_cbs().unwrap();
-    let began = Instant::now();
-    for part in names.chunks(AT_ONCE) {
-        put_tokens(&mut peer, part);
-    }
-    println!("{DEVICES} tokens are put after {:?}", began.elapsed());
-    let firsts = || (FIRST..).step_by(AT_ONCE);
-    for (first, part) in firsts().zip(names.chunks(AT_ONCE)) {
-        attach(&mut peer, first, part);
-    }
-    println!("{DEVICES} devices are attached after {:?}", began.elapsed());
-    for (first, part) in firsts().zip(names.chunks(AT_ONCE)) {
-        send(&mut peer, first, part);
-    }
-    println!("{DEVICES} devices have spoken after {:?}", began.elapsed());
+    attach_all(&mut peer, &file().hostname, &names);
+    send_all(&mut peer, &names);
     drop(peer);
-    bulk(&names, "delete").await;
+    bulk(&owner(0), &names, "delete").await;
 }
