@@ -57,10 +57,8 @@ impl OtlpExporter {
         let Some(url) = config.url()? else {
             return Ok(None);
         };
-        let trust = Endpoint {
-            ca_certificate: config.read_ca()?,
-            ..Endpoint::default()
-        };
+        let mut trust = Endpoint::default();
+        trust.ca_certificate = config.read_ca()?;
         let tls = Tls::parse(&trust)
             .map_err(|_| InvalidOtlpConfig::new("ca", "must be a file of certificates in PEM"))?;
         Ok(Some(OtlpExporter {

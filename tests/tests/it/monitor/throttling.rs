@@ -134,8 +134,8 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
         let posts = owners
             .iter()
             .cycle()
-            .take(9)
-            .map(|owner| post(owner, &lamp, "x"));
+            .zip(&sensors)
+            .map(|(owner, sensor)| post(owner, sensor, "x"));
         passed += join_all(posts)
             .await
             .iter()
