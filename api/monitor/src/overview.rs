@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use roost_actors::{HubClient, NodeReport, ReplicaReport};
 use roost_admin::monitor::{
-    ConsumerLag, NodeOverview, Overview, PartitionOverview, ReplicaOverview,
+    ConsumerLag, NodeOverview, Overview, PartitionOverview, ReplicaOverview, ThrottleOverview,
 };
 use roost_model::{NodeId, PartitionId};
 use tokio::sync::Mutex;
@@ -105,9 +105,28 @@ fn overview(hub: &HubClient, survey: &Survey) -> Overview {
             .map(|id| partition(id, survey.partition(id)))
             .collect(),
         consumer_groups: Vec::new(),
-        throttles: Vec::new(),
+        throttles: throttles(survey),
         refusals: Vec::new(),
     }
+}
+
+/// Each limit with the demand of all nodes.
+fn throttles(survey: &Survey) -> Vec<ThrottleOverview> {
+    let mut all: Vec<ThrottleOverview> = Vec::new();
+    for (class, limit, enforced, demand) in
+        survey.reports().flat_map(|report| report.throttles.clone())
+    {
+        match all.iter_mut().find(|known| known.class == class) {
+            Some(known) => known.demand += demand,
+            None => all.push(ThrottleOverview {
+                class,
+                limit,
+                enforced,
+                demand,
+            }),
+        }
+    }
+    all
 }
 
 fn node(id: NodeId, report: Option<&NodeReport>) -> NodeOverview {
