@@ -1,6 +1,7 @@
-//! Jobs, rollouts and configurations as back ends and devices see them. Tests that kill nodes are in `chaos`.
+//! Jobs, rollouts and configurations as back ends and devices see them.
 
 mod configurations;
+mod kills;
 mod refused;
 mod scheduled;
 mod sdk;

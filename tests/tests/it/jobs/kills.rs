@@ -1,0 +1,47 @@
+//! A rollout whose leaders keep dying.
+
+use reqwest::Method;
+use roost_chaos::harness::until;
+use serde_json::{Value, json};
+
+use super::{TIMEOUT, twin_job};
+use crate::amqp::gateway::bulk;
+use crate::fixture::OwnHub;
+
+#[tokio::test]
+async fn a_first_wave_of_ten_that_fails_touches_ten_of_a_thousand_under_kills() {
+    let mut hub = OwnHub::start("rollout-kills", 204, 3, &[]).await;
+    let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));
+    bulk(&hub.owner(), &names, "create").await;
+    let (path, mut job) = ("/jobs/v2/waves", twin_job("*", json!({"fw": 2})));
+    job["rollout"] = json!({"waves": [10, "100%"], "ratePerMinute": 120, "abort": {"failedPercent": 5},
+        "succeedWhen": "properties.reported.fw = 2", "timeoutSeconds": 1});
+    hub.call(Method::PUT, path, Some(&job)).await;
+
+    for node in (1..=3).cycle().take(10) {
+        hub.kill(node);
+        hub.start_again(node);
+        hub.until_ready().await;
+    }
+    let paused = until("the pause", TIMEOUT, async || {
+        let job: Value = hub
+            .owner()
+            .call(Method::GET, path, None)
+            .await
+            .map_err(|error| format!("{error:#}"))?;
+        (job["rolloutStatus"]["state"] == "paused")
+            .then(|| job.clone())
+            .ok_or(job.to_string())
+    });
+    assert_eq!(
+        paused.await.unwrap()["deviceJobStatistics"]["failedCount"],
+        10
+    );
+    let touched =
+        json!({"query": "SELECT COUNT() AS n FROM devices WHERE properties.desired.fw = 2"});
+    assert_eq!(
+        hub.call(Method::POST, "/devices/query", Some(&touched))
+            .await,
+        json!([{"n": 10}])
+    );
+}
