@@ -1,8 +1,9 @@
 //! `/devices/{id}/mqtt`: a device's profile and passwords.
 
+use roost_admin::MqttLogin;
 use roost_broker::{LoginChange, change_login, hash_password};
-use roost_model::plain::{Login, PasswordHash};
-use serde::{Deserialize, Deserializer, Serialize};
+use roost_model::plain::PasswordHash;
+use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
 use crate::audit::Record;
@@ -11,18 +12,6 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::offload;
 use crate::respond::{self, Answer};
-
-/// What lets a device connect with plain MQTT.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = MqttLogin)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct LoginDocument {
-    /// Null for a device that cannot connect with plain MQTT.
-    profile: Option<String>,
-    /// Whether it has one. Passwords are stored as hashes.
-    primary_password: bool,
-    secondary_password: bool,
-}
 
 /// A change of a login. A field that is absent stays as it is, and null removes it.
 #[derive(Deserialize, ToSchema)]
@@ -49,28 +38,16 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<S
     Option::deserialize(deserializer).map(Some)
 }
 
-impl From<Option<Login>> for LoginDocument {
-    fn from(login: Option<Login>) -> Self {
-        Self {
-            primary_password: login.as_ref().is_some_and(|login| login.primary.is_some()),
-            secondary_password: login
-                .as_ref()
-                .is_some_and(|login| login.secondary.is_some()),
-            profile: login.and_then(|login| login.profile),
-        }
-    }
-}
-
 /// Reads a device's profile for plain MQTT, and which passwords it has. Roost's own.
 #[utoipa::path(get, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "getMqttLogin",
     params(("id" = String, Path, description = "The device's id")),
     responses(
-        (status = 200, body = LoginDocument),
+        (status = 200, body = MqttLogin),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(crate) async fn get(call: Call) -> Answer {
     let view = call.hub().login(&call.device_id()?).await?;
-    respond::document(&LoginDocument::from(view.login))
+    respond::document(&MqttLogin::from(view.login))
 }
 
 /// Sets a device's profile and passwords for plain MQTT. Connections that rely on what has changed are cut when the
@@ -79,7 +56,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     params(("id" = String, Path, description = "The device's id")),
     request_body = LoginUpdate,
     responses(
-        (status = 200, body = LoginDocument),
+        (status = 200, body = MqttLogin),
         (status = 400, description = "An unknown profile, an invalid password, or an id that cannot stand in the \
             profile's topics", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -105,7 +82,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let change = change.await?;
     Record::set_details(&call.request, &audit_details(&change));
     let login = Box::pin(change_login(call.hub(), &device, change)).await?;
-    respond::document(&LoginDocument::from(Some(login)))
+    respond::document(&MqttLogin::from(Some(login)))
 }
 
 fn password(

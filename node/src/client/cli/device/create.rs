@@ -5,6 +5,7 @@ use clap::Args;
 use roost_model::{DeviceId, Identity, tidy_thumbprint};
 use serde_json::{Value, json};
 
+use super::login::LoginArgs;
 use crate::client::cli::input::{self, device_id};
 use crate::client::service::{DeviceDraft, KeyKind, ServiceClient, TargetArgs};
 use crate::output::{self, Paint, say};
@@ -53,6 +54,9 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "DEVICE", value_parser = device_id)]
     parent: Option<DeviceId>,
 
+    #[command(flatten)]
+    login: LoginArgs,
+
     /// Print the identities as JSON, one a line
     #[arg(long)]
     json: bool,
@@ -70,6 +74,11 @@ impl CreateArgs {
             Some(parent) => Some(scope_of(&client, parent).await?),
             None => None,
         };
+        let has_certificate = self.x509_ca || self.thumbprint.is_some();
+        let login = self
+            .login
+            .prepare(&client, &self.devices, has_certificate)
+            .await?;
         for id in self.devices {
             let draft = DeviceDraft {
                 device_id: id.to_string(),
@@ -81,6 +90,12 @@ impl CreateArgs {
                 parent_scopes: Vec::from_iter(parent_scope.clone()),
             };
             let device = client.create_device(&draft).await?;
+            if let Some(login) = &login {
+                login
+                    .finish(&client, &id, device.document, self.json)
+                    .await?;
+                continue;
+            }
             if self.json {
                 say!("{}", output::json(&device.document)?);
                 continue;
