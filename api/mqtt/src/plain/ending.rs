@@ -15,6 +15,8 @@ pub(super) enum Ending {
     PeerGone,
     #[error("the client sent nothing for one and a half times its keep-alive")]
     KeepAlive,
+    #[error("the client has stopped reading its socket")]
+    WriteTimeout,
     #[error("the node is stopping")]
     Stopping,
     /// The client has broken the protocol.
@@ -36,7 +38,7 @@ impl Ending {
     /// The reason code of the server's DISCONNECT; none if it sends none.
     pub(super) fn code(&self) -> Option<Code> {
         match self {
-            Self::Disconnected { .. } | Self::PeerGone => None,
+            Self::Disconnected { .. } | Self::PeerGone | Self::WriteTimeout => None,
             Self::KeepAlive => Some(Code::KeepAliveTimeout),
             Self::Stopping => Some(Code::ServerShuttingDown),
             Self::Violation(code, _) | Self::Refused(code, _) => Some(*code),
@@ -51,7 +53,7 @@ impl Ending {
             Self::PeerGone => "PeerGone",
             Self::KeepAlive => "KeepAlive",
             Self::Stopping => "Stopping",
-            Self::Violation(..) => "Protocol",
+            Self::Violation(..) | Self::WriteTimeout => "Protocol",
             Self::Refused(_, refusal) | Self::Hub(refusal) => match refusal.code() {
                 ErrorCode::ConnectionForcefullyClosedOnNewConnection => "Superseded",
                 code => code.name(),

@@ -32,6 +32,9 @@ const WRITE_BATCH: usize = 64;
 /// Filters of one packet. They are checked on a thread that serves other devices.
 const MAX_FILTERS: usize = 512;
 
+/// A client that takes nothing off its full socket for this long is cut off.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// An accepted connection.
 pub(super) struct Link {
     worker: Rc<Worker>,
@@ -137,8 +140,13 @@ impl Link {
 
     async fn serve(&mut self) -> Result<std::convert::Infallible, Ending> {
         let mut idle = pin!(sleep_until(self.heard_at + self.idle_timeout));
+        let mut is_blocked = false;
         loop {
             self.write_messages()?;
+            let was_blocked = std::mem::replace(&mut is_blocked, self.io.is_wr_backpressure());
+            if is_blocked && !was_blocked {
+                idle.as_mut().reset(Instant::now() + WRITE_TIMEOUT);
+            }
             let accepts = self.can_send();
             // With the window full the socket is not read, and the client slows down.
             let reads = self.unanswered < usize::from(self.worker.max_receive)
@@ -156,8 +164,14 @@ impl Link {
                 Step::Stored(stored) => self.answer_oldest(stored)?,
                 Step::Received(packet) => {
                     self.heard_at = Instant::now();
+                    if std::mem::take(&mut is_blocked) {
+                        idle.as_mut().reset(self.heard_at + self.idle_timeout);
+                    }
                     self.handle.is_active.set(true);
                     self.on_packet(packet).await?;
+                }
+                Step::IdleTimeout if self.io.is_wr_backpressure() => {
+                    return Err(Ending::WriteTimeout);
                 }
                 Step::IdleTimeout if self.heard_at.elapsed() >= self.idle_timeout => {
                     return Err(Ending::KeepAlive);
