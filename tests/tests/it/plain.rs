@@ -1,1 +1,25 @@
-//! Devices that speak plain MQTT.
+//! Devices that speak plain MQTT. The stories are in `tests/python/plain`; each file starts a cluster of its own.
+
+use roost_chaos::harness::roost_binary;
+
+use crate::sdk::python;
+
+async fn stories(script: &str, first_address: &str) {
+    let folder = format!("{}/it-plain-{script}", env!("CARGO_TARGET_TMPDIR"));
+    let binary = roost_binary().unwrap().display().to_string();
+    let ca = std::path::Path::new(&folder).join("ca.pem");
+    let arguments = [binary, folder, first_address.to_owned()];
+    let told = python::run_with(&ca, &format!("plain/{script}.py"), &arguments).await;
+    let told = told.unwrap_or_else(|error| panic!("{error:#}"));
+    assert_eq!(told.lines().last(), Some("ok"), "{told}");
+}
+
+#[tokio::test]
+async fn real_clients_publish_subscribe_and_are_refused_as_documented() {
+    stories("clients", "127.0.42.1").await;
+}
+
+#[tokio::test]
+async fn subscribers_and_retained_messages_outlive_nodes() {
+    stories("failover", "127.0.42.11").await;
+}

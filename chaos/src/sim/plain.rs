@@ -1,0 +1,194 @@
+//! Plain MQTT subscribers while nodes crash. A connected one misses and repeats nothing; a kept session and a shared
+//! subscription miss nothing, also when their own node crashes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_actors::IdentityDraft;
+use roost_broker::{
+    Broker, ConnectRequest, Connection, LoginChange, SubscriptionOptions, change_login,
+};
+use roost_cluster::blocking::InPlace;
+use roost_edge::Edge;
+use roost_model::plain::{PasswordHash, Publish};
+use roost_model::{Identity, NodeId};
+use tokio_util::sync::CancellationToken;
+
+use super::disk::Loss;
+use super::random::Random;
+use super::stories::{LIMIT, done, formed, pass};
+use super::world::World;
+
+const PUBLISHERS: [&str; 5] = ["p0", "p1", "p2", "p3", "p4"];
+const APP: &str = "app";
+const PASSWORD: &[u8] = b"simulated";
+const FILTER: &str = "load/#";
+const SHARED_FILTER: &str = "$share/g/load/#";
+
+/// The numbers of each topic's messages, in order.
+type Messages = Arc<Mutex<BTreeMap<String, Vec<u64>>>>;
+
+async fn register(edge: Edge) {
+    for name in PUBLISHERS.into_iter().chain([APP]) {
+        let identity: Identity = name.parse().unwrap();
+        edge.client()
+            .create_identity(IdentityDraft::new(identity.clone()))
+            .await
+            .unwrap();
+        let change = LoginChange {
+            profile: Some(Some("backend".to_owned())),
+            primary: Some(Some(PasswordHash::of_generated(PASSWORD, [0; 12]))),
+            secondary: None,
+        };
+        change_login(edge.client(), &identity.device, change)
+            .await
+            .unwrap();
+    }
+}
+
+async fn connect(broker: &Broker, user: &str, client_id: &str, is_kept: bool) -> Box<Connection> {
+    let request = ConnectRequest {
+        username: Some(user.to_owned()),
+        password: Some(PASSWORD.into()),
+        client_id: client_id.to_owned(),
+        clean_start: !is_kept,
+        session_expiry: Duration::from_secs(if is_kept { 3600 } else { 0 }),
+        ..ConnectRequest::default()
+    };
+    broker.connect(request).await.unwrap()
+}
+
+/// Publishes growing numbers until it is to stop, and notes those that are acknowledged.
+async fn publish(broker: Broker, name: &'static str, sent: Messages, stops: Arc<AtomicBool>) {
+    let mut connection = connect(&broker, name, "c", false).await;
+    let (topic, mut number) = (format!("load/{name}"), 0);
+    while !stops.load(Ordering::Relaxed) {
+        let publish = Publish {
+            topic: topic.clone(),
+            qos: 1,
+            payload: number.to_string().into(),
+            ..Publish::default()
+        };
+        connection.publish(publish).await.unwrap().await.unwrap();
+        sent.lock().entry(topic.clone()).or_default().push(number);
+        number += 1;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn receive(mut connection: Box<Connection>, got: Messages) {
+    loop {
+        connection.wait(true).await.unwrap();
+        while let Some(outgoing) = connection.try_next().unwrap() {
+            let publish = outgoing.publish();
+            let number = std::str::from_utf8(&publish.payload)
+                .unwrap()
+                .parse()
+                .unwrap();
+            got.lock()
+                .entry(publish.topic.clone())
+                .or_default()
+                .push(number);
+            connection.acknowledge(outgoing.acknowledgement);
+        }
+    }
+}
+
+fn start_broker(world: &World, node: u64) -> Broker {
+    let edge = world.nodes[&NodeId(node)].services().unwrap().edge.clone();
+    Broker::start(edge, CancellationToken::new())
+}
+
+/// Connects a subscriber at a node. A resumed session has its filter already.
+fn subscribe(
+    world: &mut World,
+    node: u64,
+    client_id: &'static str,
+    filter: &'static str,
+    got: &Messages,
+) {
+    let (broker, got) = (start_broker(world, node), Arc::clone(got));
+    let subscribed = done(&world.nodes[&NodeId(node)], async move {
+        let mut connection = connect(&broker, APP, client_id, client_id == "kept").await;
+        if !connection.is_resumed() {
+            let options = SubscriptionOptions {
+                qos: 1,
+                ..SubscriptionOptions::default()
+            };
+            let granted = Box::pin(connection.subscribe(vec![(filter.to_owned(), options)])).await;
+            assert_eq!(granted.unwrap(), [Ok(1)]);
+        }
+        tokio::spawn(receive(connection, got));
+    });
+    assert!(
+        world
+            .run_until(LIMIT, |_| subscribed.lock().is_some())
+            .unwrap()
+    );
+}
+
+fn distinct(messages: &Messages) -> BTreeMap<String, BTreeSet<u64>> {
+    let messages = messages.lock();
+    messages
+        .iter()
+        .map(|(topic, numbers)| (topic.clone(), numbers.iter().copied().collect()))
+        .collect()
+}
+
+fn story(seed: u64) {
+    let _in_place = InPlace::enter();
+    let (mut world, mut random) = (
+        formed(seed, &format!("plain-{seed}")),
+        Random::new(seed, "plain"),
+    );
+    pass(&mut world, 10_000);
+    let first = &world.nodes[&NodeId(1)];
+    let registered = done(first, register(first.services().unwrap().edge.pinned()));
+    assert!(
+        world
+            .run_until(LIMIT, |_| registered.lock().is_some())
+            .unwrap()
+    );
+
+    let [sent, connected, kept, shared]: [Messages; 4] = Default::default();
+    subscribe(&mut world, 1, "connected", FILTER, &connected);
+    subscribe(&mut world, 2, "kept", FILTER, &kept);
+    subscribe(&mut world, 1, "member-1", SHARED_FILTER, &shared);
+    subscribe(&mut world, 2, "member-2", SHARED_FILTER, &shared);
+    let (broker, stops) = (start_broker(&world, 1), Arc::new(AtomicBool::new(false)));
+    let publishers = PUBLISHERS.map(|name| {
+        let publishing = publish(broker.clone(), name, Arc::clone(&sent), Arc::clone(&stops));
+        done(&world.nodes[&NodeId(1)], Box::pin(publishing))
+    });
+
+    for node in [2, 3].map(NodeId) {
+        pass(&mut world, random.between(4_000, 6_000));
+        world.crash(node, Loss::Unsynced).unwrap();
+        pass(&mut world, random.between(100, 3_000));
+        world.start(node).unwrap();
+        assert!(world.run_until(LIMIT, |world| world.is_ready()).unwrap());
+    }
+    pass(&mut world, 5_000);
+    subscribe(&mut world, 3, "kept", FILTER, &kept);
+    stops.store(true, Ordering::Relaxed);
+    let have_stopped = |_: &mut World| {
+        publishers
+            .iter()
+            .all(|publisher| publisher.lock().is_some())
+    };
+    assert!(world.run_until(LIMIT, have_stopped).unwrap());
+    pass(&mut world, 10_000);
+
+    assert_eq!(sent.lock().len(), PUBLISHERS.len());
+    assert_eq!(*connected.lock(), *sent.lock(), "seed {seed}");
+    assert_eq!(distinct(&kept), distinct(&sent), "seed {seed}");
+    assert_eq!(distinct(&shared), distinct(&sent), "seed {seed}");
+}
+
+#[test]
+fn subscribers_miss_nothing_while_nodes_crash() {
+    (1..=2).for_each(story);
+}

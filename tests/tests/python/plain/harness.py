@@ -1,0 +1,266 @@
+"""A development cluster, its command line, and MQTT clients whose every step is awaited."""
+
+import base64
+import contextlib
+import getpass
+import hashlib
+import hmac
+import json
+import os
+import queue
+import signal
+import socket
+import ssl
+import subprocess
+import sys
+import time
+import traceback
+import urllib.error
+import urllib.parse
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import paho.mqtt.client as paho
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.properties import Properties
+
+TIMEOUT = 60
+REPOSITORY = Path(__file__).resolve().parents[4]
+
+
+def until(what, probe):
+    deadline = time.monotonic() + TIMEOUT
+    while not (found := probe()):
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.1)
+    return found
+
+
+def equal(found, expected):
+    assert found == expected, f"found {found!r}, expected {expected!r}"
+
+
+def properties(packet, **values):
+    result = Properties(getattr(PacketTypes, packet))
+    for name, value in values.items():
+        setattr(result, name, value)
+    return result
+
+
+class Hub:
+    def __init__(self, binary, folder, first_address):
+        self.binary, self.folder = binary, Path(folder)
+        self.passwords, self.restarted = {}, []
+        command = [binary, "dev", "--fresh", "--plaintext", "--until-stdin-closes", "--data", folder]
+        self.process = subprocess.Popen(
+            [*command, "--first-address", first_address], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        )
+        assert any("Roost serves" in line for line in self.process.stdout), "roost dev has not started"
+        manifest = json.loads((self.folder / "dev.json").read_text())
+        self.ca, self.owner = manifest["ca"], manifest["connection_strings"]["iothubowner"]
+        self.nodes = [node["address"] for node in manifest["nodes"]]
+        self.pids = [node["pid"] for node in manifest["nodes"]]
+
+    def close(self):
+        for process in self.restarted:
+            process.kill()
+            process.wait()
+        self.process.communicate()
+
+    def kill(self, node, how=signal.SIGKILL):
+        os.kill(self.pids[node], how)
+        until("the node's exit", lambda: not accepts(self.nodes[node], 9600))
+
+    def start(self, node):
+        config = next(self.folder.glob(f"**/node-{node + 1}.toml"), None) or self.folder / f"node-{node + 1}/node.toml"
+        with open(self.folder / f"restarted-{node + 1}.log", "a") as log:
+            process = subprocess.Popen([self.binary, "node", "--config", config], stdout=log, stderr=log)
+        self.restarted.append(process)
+        self.pids[node] = process.pid
+
+    def await_ready(self, node):
+        def is_ready():
+            with contextlib.suppress(OSError):
+                return urllib.request.urlopen(f"http://{self.nodes[node]}:9600/readyz", timeout=5).status == 200
+
+        until("a ready node", is_ready)
+
+    def run(self, *arguments, stdin=None, fails=False):
+        environment = {**os.environ, "ROOST_DATA": str(self.folder)}
+        done = subprocess.run(
+            [self.binary, *map(str, arguments)], input=stdin, capture_output=True, text=True, env=environment
+        )
+        assert (done.returncode != 0) == fails, f"roost {arguments}: {done.stdout}{done.stderr}"
+        return done.stderr if fails else done.stdout
+
+    def rest(self, method, path, body=None, node=0, status=200, headers=None):
+        parts = dict(part.split("=", 1) for part in self.owner.split(";"))
+        resource, expiry = urllib.parse.quote_plus(parts["HostName"]), int(time.time()) + 3600
+        digest = hmac.digest(base64.b64decode(parts["SharedAccessKey"]), f"{resource}\n{expiry}".encode(), hashlib.sha256)
+        signature = urllib.parse.quote_plus(base64.b64encode(digest))
+        token = f"SharedAccessSignature sr={resource}&sig={signature}&se={expiry}&skn=iothubowner"
+        request = urllib.request.Request(
+            f"https://{self.nodes[node]}{path}",
+            None if body is None else json.dumps(body).encode(),
+            {"Authorization": token, "Content-Type": "application/json", **(headers or {})},
+            method=method,
+        )
+        try:
+            answer = urllib.request.urlopen(request, context=ssl.create_default_context(cafile=self.ca), timeout=TIMEOUT)
+        except urllib.error.HTTPError as error:
+            answer = error
+        text = answer.read().decode()
+        assert answer.status == status, f"{method} {path}: {answer.status} {text}"
+        return json.loads(text) if text else None
+
+    def profile(self, name, **fields):
+        self.run("profile", "set", name, "--file", "-", stdin=json.dumps(fields))
+
+    def device(self, name, profile, *options):
+        created = json.loads(self.run("device", "create", name, "--profile", profile, "--json", *options))
+        self.passwords[name] = created["password"]
+        return name
+
+    def client(self, user, node=0, **options):
+        options.setdefault("password", self.passwords.get(user))
+        return Client(self.nodes[node], user, **{"ca": self.ca, **options})
+
+    def tool(self, program, user, *arguments, node=0):
+        login = ["-u", user, "-P", self.passwords[user]]
+        return [program, "-h", self.nodes[node], "-p", "8883", "--cafile", self.ca, *login, *arguments]
+
+    def trouble(self, device, *words):
+        def is_listed():
+            shown = self.run("device", "show", device, "--json")
+            return all(word in shown for word in words)
+
+        until(f"{words} in the trouble of {device}", is_listed)
+
+
+class Client:
+    """paho without reconnects. `connack` and `closed()` give the codes of the server."""
+
+    def __init__(self, host, user, *, password=None, ca=None, port=8883, version=5, client_id="", clean=True, **more):
+        self.is_v5 = version == 5
+        self.answers, self.messages, self.ended = queue.Queue(), queue.Queue(), queue.Queue()
+        self.paho = paho.Client(
+            client_id,
+            clean_session=None if self.is_v5 else clean,
+            protocol=paho.MQTTv5 if self.is_v5 else paho.MQTTv311,
+            transport="websockets" if port == 443 else "tcp",
+            reconnect_on_failure=False,
+        )
+        self.paho.max_inflight_messages_set(100)
+        if ca and port != 1883:
+            self.paho.tls_set(ca, *more.get("certificate", ()))
+        if user:
+            self.paho.username_pw_set(user, password)
+        if "will" in more:
+            self.paho.will_set(*more["will"])
+        self.paho.on_connect = lambda _client, _data, flags, code, *rest: self.answers.put((flags, code, *rest))
+        self.paho.on_subscribe = lambda _client, _data, _id, codes, *_: self.answers.put(codes)
+        self.paho.on_unsubscribe = lambda *_: self.answers.put(None)
+        self.paho.on_message = lambda _client, _data, message: self.messages.put(message)
+        self.paho.on_disconnect = lambda _client, _data, code, *_: self.ended.put(code)
+        if self.is_v5:
+            wanted = properties("CONNECT", SessionExpiryInterval=more.get("expiry", 0))
+            self.paho.connect(host, port, 600, clean_start=clean, properties=wanted)
+        else:
+            self.paho.connect(host, port, 600)
+        self.paho.loop_start()
+        flags, code, *rest = self.answers.get(timeout=TIMEOUT)
+        self.connack, self.present = getattr(code, "value", code), bool(flags["session present"])
+        self.granted = rest[0] if rest else None
+        equal(self.connack, more.get("connack", 0))
+
+    def subscribe(self, topic, qos=1, **more):
+        self.paho.subscribe(topic, 0 if "options" in more else qos, **more)
+        [code] = self.answers.get(timeout=TIMEOUT)
+        return getattr(code, "value", code)
+
+    def unsubscribe(self, topic):
+        self.paho.unsubscribe(topic)
+        self.answers.get(timeout=TIMEOUT)
+
+    def publish(self, topic, payload="", qos=1, retain=False, **fields):
+        sent = self.paho.publish(topic, payload, qos, retain, properties("PUBLISH", **fields) if fields else None)
+        sent.wait_for_publish(TIMEOUT)
+        assert sent.is_published(), f"no acknowledgement for {topic}"
+
+    def next(self):
+        try:
+            return self.messages.get(timeout=TIMEOUT)
+        except queue.Empty:
+            raise AssertionError(f"no message; endings: {list(map(str, self.ended.queue))}") from None
+
+    def expect(self, topic, payload, retain=False):
+        message = self.next()
+        equal((message.topic, message.payload.decode(), bool(message.retain)), (topic, payload, retain))
+        return message
+
+    def closed(self):
+        code = self.ended.get(timeout=TIMEOUT)
+        return getattr(code, "value", None)
+
+    def drop(self):
+        """Ends the connection without DISCONNECT."""
+        socket.socket.shutdown(self.paho.socket(), socket.SHUT_RDWR)
+        self.closed()
+
+    def close(self):
+        self.paho.disconnect()
+        self.closed()
+
+
+def accepts(address, port):
+    with contextlib.suppress(OSError), socket.create_connection((address, port), 1):
+        return True
+    return False
+
+
+@contextlib.contextmanager
+def background(command, **options):
+    process = subprocess.Popen(command, **options)
+    try:
+        yield process
+    finally:
+        process.kill()
+        process.wait()
+
+
+@contextlib.contextmanager
+def mosquitto(hub, port, more=""):
+    """A mosquitto on the first node's address."""
+    config = hub.folder / f"mosquitto-{port}.conf"
+    head = f"user {getpass.getuser()}\nlistener {port} {hub.nodes[0]}\nallow_anonymous true\nlog_dest none\n"
+    config.write_text(head + more)
+    path = {"PATH": os.environ["PATH"] + ":/usr/sbin"}
+    with background(["mosquitto", "-c", config], env=path):
+        until("mosquitto", lambda: accepts(hub.nodes[0], port))
+        yield lambda **options: Client(hub.nodes[0], None, port=port, **options)
+
+
+def main(side_by_side, in_turn):
+    """Arguments: the `roost` binary, a folder, the first address, and optionally names of stories."""
+    hub, chosen = Hub(*sys.argv[1:4]), sys.argv[4:]
+
+    def passes(story):
+        if chosen and story.__name__ not in chosen:
+            return True
+        try:
+            story(hub)
+        except Exception:
+            print(f"FAILED {story.__name__}\n{traceback.format_exc()}", flush=True)
+            return False
+        print(f"passed {story.__name__}", flush=True)
+        return True
+
+    try:
+        with ThreadPoolExecutor(4) as pool:
+            results = list(pool.map(passes, side_by_side))
+        results += map(passes, in_turn)
+    finally:
+        hub.close()
+    assert all(results), "stories have failed"
+    print("ok")
