@@ -25,6 +25,8 @@ mod nemesis;
 mod network;
 mod node;
 mod operator;
+#[cfg(test)]
+mod plain;
 mod plan;
 #[cfg(test)]
 mod provisioning;
