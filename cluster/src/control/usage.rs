@@ -22,8 +22,10 @@ use crate::shared::Shared;
 
 const VERSION: u8 = 1;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-/// A disk counts as full when less than this share of it is free.
+/// A disk counts as full when less than this share of it is free...
 const LEAST_FREE: f64 = 0.15;
+/// ...unless it could take all replicas of the fullest node and still have this many bytes free.
+const AMPLE_BYTES: f64 = (10u64 << 30) as f64;
 /// So many bytes of a replica weigh as much as an idle, empty one...
 const BYTES_A_WEIGHT: f64 = (1u64 << 30) as f64;
 /// ...and so do so many events a second.
@@ -99,8 +101,10 @@ impl Shared {
 /// A hub weighs as its heaviest replica does.
 fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>) -> Usage {
     let mut usage = Usage::default();
+    let held = |node: &NodeUsage| node.replicas.iter().map(|one| one.bytes).sum::<f64>();
+    let ample = AMPLE_BYTES + nodes.values().map(held).fold(0.0, f64::max);
     for (node, report) in nodes {
-        if report.free_bytes < report.disk_bytes * LEAST_FREE {
+        if report.free_bytes < ample.min(report.disk_bytes * LEAST_FREE) {
             usage.full.insert(*node);
         }
         for replica in &report.replicas {
@@ -213,5 +217,13 @@ mod tests {
         ]));
         assert_eq!(usage.weights, [(UnitId(1), 6)].into());
         assert_eq!(usage.full, [NodeId(1)].into());
+
+        let large_disk = |gibibytes| NodeUsage {
+            free_bytes: 30e9,
+            disk_bytes: 250e9,
+            replicas: vec![replica(0, gibibytes, 0.0)],
+        };
+        let full = |gibibytes| summarize(&[(NodeId(1), large_disk(gibibytes))].into()).full;
+        assert_eq!([1.0, 100.0].map(|size| full(size).len()), [0, 1]);
     }
 }

@@ -175,8 +175,7 @@ impl Load {
         let (neighbours, (.., from)) = crowded.max().filter(|(neighbours, _)| *neighbours > 0)?;
         let others = without(replicas, from);
         let better = self.spare_nodes(replicas).filter(|node| {
-            self.topology.neighbours(*node, &others) < neighbours
-                && (!self.full.contains(node) || self.full.contains(&from))
+            self.topology.neighbours(*node, &others) < neighbours && !self.full.contains(node)
         });
         let (.., to) = better.map(|node| self.rank(node, &others)).min()?;
         Some((from, to))
