@@ -333,17 +333,17 @@ story("every page is accessible, in the light on a desk and in the dark on a pho
 story("a failover is seen without a reload", async () => {
   await tab.go("overview");
   await tab.sees("3 of 3 nodes up");
-  const [leader] = (await hub.call("GET", "/admin/overview")).partitions
-    .map((one) => one.leader)
-    .filter((id) => id > 1);
-  assert.ok(leader, "the leaders are spread over the nodes");
-  process.kill(hub.manifest.nodes[leader - 1].pid, "SIGKILL");
+  const { leader } = await until("a leader on another node than the page's", async () => {
+    const { partitions } = await hub.call("GET", "/admin/overview");
+    return partitions.find((partition) => partition.leader > 1);
+  });
+  hub.killed = hub.manifest.nodes[leader - 1];
+  process.kill(hub.killed.pid, "SIGKILL");
   await tab.sees(`Node ${leader} does not answer`);
   await audit(tab, "overview in trouble");
   await tab.go("cluster");
   await tab.sees(/Node \d leads partition \d in term/);
   await audit(tab, "cluster in trouble");
-  hub.killed = hub.manifest.nodes[leader - 1];
 });
 
 story("over HTTPS the browser is asked for no certificate, and the cookie is secure", async () => {

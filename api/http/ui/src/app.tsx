@@ -121,7 +121,7 @@ function Shell({ hub }: Session): VNode {
         >
           <Icon name="menu" />
         </Button>
-        <a class="brand" href="#/" aria-label={`Roost ${hub?.name ?? "Cluster"}`}>
+        <a class="brand" href="#/">
           <Icon name="roost" />
           <span>
             <b>Roost</b>

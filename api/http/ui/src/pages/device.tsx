@@ -45,7 +45,7 @@ function Operations({ id }: Subject): VNode {
       stream={stream}
       columns={operationColumns(false)}
       empty={empty}
-      command={`roost events${flags({ device: id })}`}
+      command={`roost events --follow${flags({ device: id })}`}
     />
   );
 }

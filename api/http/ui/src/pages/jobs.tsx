@@ -16,6 +16,8 @@ type Job = Document & {
   rollout?: { waves?: (string | number)[]; ratePerMinute?: number };
 };
 
+type Counted = Configuration & Record<"metrics" | "systemMetrics", { results?: Record<string, number> }>;
+
 /** A row of `devices.jobs`. */
 interface Outcome {
   deviceId: string;
@@ -139,17 +141,31 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
   );
 }
 
+/** Each custom metric takes a query, so they are read for an opened row only. */
+function Reach({ id }: { id: string }): Content {
+  const { data, error } = useApi<Counted>(`/configurations/${encode(id)}`, 10 * REFRESH_MS);
+  if (!data) return <ErrorNotice error={error} />;
+  const results = Object.entries({ ...data.systemMetrics.results, ...data.metrics.results });
+  return (
+    <>
+      <Facts facts={Object.fromEntries(results.map(([name, value]) => [name, count(value)]))} />
+      <pre>{pretty(data.content)}</pre>
+    </>
+  );
+}
+
 const Configurations = (): VNode => (
   <Card title="Configurations" note="Desired properties for every twin that matches, also in future">
     <Table
       label="Configurations"
-      rows={useApi<Configuration[]>("/configurations", 10 * REFRESH_MS)}
+      rows={useApi<Counted[]>("/configurations", 10 * REFRESH_MS)}
       rowKey={(row) => row.id}
-      detail={(row) => <pre>{pretty(row)}</pre>}
+      detail={(row) => <Reach id={row.id} />}
       empty={<Empty title="No configurations" command="roost configuration --help" />}
       columns={[
         ["Configuration", (row) => row.id],
         ["Target", (row) => code(row.targetCondition), "clip"],
+        ["Applied", ({ systemMetrics: { results } }) => `${count(results?.appliedCount)} of ${count(results?.targetedCount)}`, "number"],
         ["Priority", (row) => row.priority, "number minor"],
         ["Changed", (row) => ago(row.lastUpdatedTimeUtc), "minor"],
       ]}

@@ -12,6 +12,8 @@ const SOURCES = {
   deviceLifecycleEvents: "Lifecycle",
   deviceConnectionStateEvents: "Connections",
   deviceJobLifecycleEvents: "Jobs",
+  digitalTwinChangeEvents: "Digital twins",
+  deviceStreamEvents: "Tunnels",
 };
 
 export function Live({ params: { device, source, text, last } }: Place): VNode {

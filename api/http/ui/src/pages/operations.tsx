@@ -21,7 +21,7 @@ export function Operations({ params: { device, category, level, text } }: Place)
         stream={stream}
         columns={operationColumns(true)}
         empty={empty}
-        command={`roost events${flags({ device, category, level, text })}`}
+        command={`roost events --follow${flags({ device, category, level, text })}`}
       >
         <Search name="device" label="Device id" />
         <Search name="text" label="Text" />

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { cell, isObject, plural, pretty, sum } from "../core/format";
 import { queryPage } from "../core/http";
 import { usePages } from "../core/load";
-import { linkWith, type Place } from "../core/location";
+import { linkWith, type Place, readPlace } from "../core/location";
 import { Button, type Fields, Form } from "../parts/controls";
 import { Card, type Content, Empty, Heading, Tabs } from "../parts/layout";
 import { notify, notifyFailure } from "../parts/overlay";
@@ -75,6 +75,8 @@ export function Queries({ params: { q = "" } }: Place): VNode {
   const rows = usePages(q || false, (cursor) => queryPage<Row>(q, cursor), 0);
   const run = async (fields: Fields): Promise<void> => {
     location.hash = linkWith({ q: fields.q?.trim() });
+    // Before the form has everything read again, which would repeat the query before this one.
+    readPlace();
   };
   const examples = <Tabs look="chips" choices={EXAMPLES} current={q} link={(example) => linkWith({ q: example })} />;
   const exporter = (
