@@ -18,6 +18,7 @@ use roost_model::ErrorCode;
 
 use self::decode::{Codec, Connect, Incoming};
 use self::encode::Accepted;
+use self::ending::Ending;
 use self::link::Link;
 use crate::connection::Worker;
 use crate::dialect::Version;
@@ -51,12 +52,15 @@ async fn handshake(
         Ok(Some(Incoming::Connect(connect))) => connect,
         other => {
             worker.metrics.refused("Protocol");
+            match &other {
+                Err(Ending::Hub(refusal)) => codec.refuse(&io, refusal),
+                _ => codec.refuse_malformed_connect(&io),
+            }
             let error = other
                 .err()
                 .map(|ending| ending.to_string())
                 .unwrap_or_default();
             tracing::warn!(%peer, "connection refused: invalid CONNECT: {error}");
-            codec.refuse_malformed_connect(&io);
             let _ = io.shutdown().await;
             return None;
         }

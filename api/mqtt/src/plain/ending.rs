@@ -69,6 +69,10 @@ impl From<DecodeError> for Ending {
                 Code::PacketTooLarge,
                 format!("a packet has {size} bytes; at most {max_size} are allowed"),
             ),
+            DecodeError::InvalidClientId => Self::Hub(Refusal::new(
+                ErrorCode::IotHubFormatError,
+                "an empty client id requires a clean session",
+            )),
             DecodeError::Utf8Error => Self::Violation(
                 Code::MalformedPacket,
                 "malformed packet: a topic or another string must be UTF-8 without NUL".to_owned(),

@@ -192,7 +192,10 @@ impl Authority {
         names: &[ServerName],
         lifetime: Duration,
     ) -> Result<Issued, PkiError> {
-        self.sign(server(names, lifetime)?, &key::read(key)?)
+        let mut params = server(names, lifetime)?;
+        // By default the serial number follows from the key, and a CA must not give one out twice (RFC 5280, 4.1.2.2).
+        params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
+        self.sign(params, &key::read(key)?)
     }
 
     /// A certificate with which a device, or whoever proves possession of the CA, shows that it

@@ -1,0 +1,155 @@
+//! A client's publishes, and their answers in order.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::num::NonZeroU16;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use ntex_mqtt::v5::codec::DisconnectReasonCode as Code;
+use roost_broker::Receipt;
+use roost_edge::Refusal;
+use roost_model::ErrorCode;
+
+use super::Link;
+use crate::plain::decode::Inbound;
+use crate::plain::encode::MAX_TOPIC_ALIASES;
+use crate::plain::ending::{Ending, disconnect_code};
+
+/// A publish that is not answered yet.
+pub(super) struct Pending {
+    packet_id: Option<NonZeroU16>,
+    qos: u8,
+    outcome: Outcome,
+}
+
+enum Outcome {
+    Queued(Receipt, usize),
+    Refused(Refusal),
+    /// A message of QoS 2 that this connection has stored already.
+    Repeated,
+}
+
+impl Link {
+    pub(super) async fn on_publish(&mut self, mut inbound: Box<Inbound>) -> Result<(), Ending> {
+        self.resolve_alias(&mut inbound)?;
+        let (packet_id, qos, bytes) = (
+            inbound.packet_id,
+            inbound.publish.qos,
+            inbound.payload_bytes,
+        );
+        let limit = self.codec.max_message_bytes();
+        let outcome = if qos == 2 && packet_id.is_some_and(|id| !self.unreleased.insert(id)) {
+            Outcome::Repeated
+        } else if bytes > limit {
+            let topic: String = inbound.publish.topic.chars().take(200).collect();
+            let reason = format!(
+                "cannot publish to {topic:?}: the message has {bytes} bytes; at most {limit} are allowed"
+            );
+            Outcome::Refused(Refusal::new(ErrorCode::MessageTooLarge, reason))
+        } else {
+            inbound.publish.expires_at = inbound
+                .lifetime
+                .map(|lifetime| self.connection.now().saturating_add(lifetime));
+            match self.connection.publish(inbound.publish).await {
+                Ok(receipt) => Outcome::Queued(receipt, bytes),
+                Err(refusal) => Outcome::Refused(refusal),
+            }
+        };
+        let is_fatal =
+            matches!(&outcome, Outcome::Refused(refusal) if !self.survives(refusal, qos));
+        self.unanswered += usize::from(packet_id.is_some());
+        self.pending.push_back(Pending {
+            packet_id,
+            qos,
+            outcome,
+        });
+        if is_fatal {
+            // Earlier messages get their answers, and no later one is read.
+            self.answer_all().await?;
+        }
+        Ok(())
+    }
+
+    fn resolve_alias(&mut self, inbound: &mut Inbound) -> Result<(), Ending> {
+        let Some(alias) = inbound.alias else {
+            return Ok(());
+        };
+        let topic = &mut inbound.publish.topic;
+        if alias.get() > MAX_TOPIC_ALIASES {
+            let reason = format!("invalid topic alias {alias}: must be 1 to {MAX_TOPIC_ALIASES}");
+            return Err(Ending::Violation(Code::TopicAliasInvalid, reason));
+        }
+        if topic.is_empty() {
+            let unknown =
+                || Ending::protocol_error(&format!("the topic alias {alias} has no topic yet"));
+            topic.clone_from(self.aliases.get(&alias).ok_or_else(unknown)?);
+        } else {
+            self.aliases.insert(alias, topic.clone());
+        }
+        Ok(())
+    }
+
+    /// Whether the connection stays after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by closing.
+    fn survives(&self, refusal: &Refusal, qos: u8) -> bool {
+        let is_v5 = self.codec.is_v5();
+        match (refusal.code(), disconnect_code(refusal)) {
+            (ErrorCode::IotHubUnauthorizedAccess, _) | (_, Code::QuotaExceeded) => {
+                is_v5 || qos == 0
+            }
+            (_, Code::PacketTooLarge) => !is_v5 && qos == 0,
+            _ => false,
+        }
+    }
+
+    pub(super) fn answer_oldest(&mut self, stored: Result<(), Refusal>) -> Result<(), Ending> {
+        let Some(Pending {
+            packet_id,
+            qos,
+            outcome,
+        }) = self.pending.pop_front()
+        else {
+            return Ok(());
+        };
+        self.unanswered -= usize::from(packet_id.is_some());
+        match (&stored, outcome) {
+            (Ok(()), Outcome::Queued(_, bytes)) => self.worker.metrics.accepted(qos > 0, bytes),
+            (Ok(()), _) => {}
+            (Err(refusal), _) => {
+                // The end of the session is the better reason, and no fault of the message.
+                self.connection.check()?;
+                self.connection.note_refused_message(refusal);
+                if !self.survives(refusal, qos) {
+                    return Err(Ending::Refused(disconnect_code(refusal), refusal.clone()));
+                }
+                self.unreleased.retain(|id| Some(*id) != packet_id);
+            }
+        }
+        if let Some(id) = packet_id {
+            self.codec
+                .acknowledge(&self.io, id, qos, stored.as_ref().err());
+        }
+        Ok(())
+    }
+
+    pub(super) async fn answer_all(&mut self) -> Result<(), Ending> {
+        while !self.pending.is_empty() {
+            let stored = poll_fn(|context| poll_oldest(&mut self.pending, context)).await;
+            self.answer_oldest(stored)?;
+        }
+        Ok(())
+    }
+}
+
+/// The outcome of the oldest publish; pending for ever if there is none.
+pub(super) fn poll_oldest(
+    pending: &mut VecDeque<Pending>,
+    context: &mut Context<'_>,
+) -> Poll<Result<(), Refusal>> {
+    match pending.front_mut().map(|oldest| &mut oldest.outcome) {
+        None => Poll::Pending,
+        Some(Outcome::Queued(receipt, _)) => Pin::new(receipt).poll(context),
+        Some(Outcome::Refused(refusal)) => Poll::Ready(Err(refusal.clone())),
+        Some(Outcome::Repeated) => Poll::Ready(Ok(())),
+    }
+}
