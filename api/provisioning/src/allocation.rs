@@ -21,23 +21,18 @@ pub(crate) fn candidates(
     if let Some(current) = current.filter(|_| !enrollment.may_change_hub) {
         return Ok(vec![current.hub.clone()]);
     }
-    let names = match enrollment.hubs.as_slice() {
+    let named = match enrollment.hubs.as_slice() {
         [] => enrollment.only_hub.as_slice(),
-        names => names,
+        named => named,
     };
-    let hubs = match names {
+    let mut hubs = match named {
         [] if enrollment.policy == AllocationPolicy::Static => vec![HubRef::Own],
         [] => settings.hubs(),
-        names => names
-            .iter()
-            .filter_map(|name| settings.find_hub(own, name))
-            .collect(),
+        named => named.to_vec(),
     };
-    let hubs: Vec<HubRef> = hubs
-        .into_iter()
-        .filter(|hub| settings.has_hub(own, hub))
-        .collect();
+    hubs.retain(|hub| settings.has_hub(own, hub));
     if hubs.is_empty() {
+        let names: Vec<String> = named.iter().map(|hub| hub.name(own)).collect();
         let cause = format!(
             "none of the enrollment's hubs is linked: {}",
             names.join(", ")

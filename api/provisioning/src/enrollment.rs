@@ -15,6 +15,7 @@ pub(crate) use self::parse::Parser;
 pub(crate) use self::show::Detail;
 use crate::error::Error;
 use crate::id::Id;
+use crate::settings::HubRef;
 
 /// The two kinds of enrollments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -35,10 +36,10 @@ pub(crate) struct Enrollment {
     pub(crate) twin: InitialTwin,
     pub(crate) iot_edge: bool,
     pub(crate) policy: AllocationPolicy,
-    /// Names of the hubs to choose from; empty for all.
-    pub(crate) hubs: Vec<String>,
+    /// The hubs to choose from; empty for all.
+    pub(crate) hubs: Vec<HubRef>,
     /// The one hub to assign, if `hubs` is empty.
-    pub(crate) only_hub: Option<String>,
+    pub(crate) only_hub: Option<HubRef>,
     pub(crate) webhook: Option<WebhookDefinition>,
     pub(crate) may_change_hub: bool,
     pub(crate) migrates_data: bool,

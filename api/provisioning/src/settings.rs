@@ -1,12 +1,17 @@
 //! A hub's provisioning settings: its id scope and its links to other hubs.
 
+use std::net::IpAddr;
+
 use bincode::{Decode, Encode};
 use roost_edge::Edge;
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
-use roost_model::{ErrorCode, KeyFingerprint, Permissions, Timestamp};
+use roost_model::{ErrorCode, HubName, KeyFingerprint, Permissions, Timestamp};
 
 use crate::error::Error;
 use crate::id::check_scope;
+
+/// The name of the first hub of `roost dev` by default.
+const DEVELOPMENT_NAME: &str = "roost.local";
 
 /// The permissions that a link needs at the other hub.
 const LINK_PERMISSIONS: Permissions =
@@ -127,8 +132,34 @@ impl HubRef {
     /// The host that a device connects to.
     pub(crate) fn name(&self, own: &Edge) -> String {
         match self {
-            HubRef::Own => own.hub().to_string(),
+            HubRef::Own => host_name(own),
+            HubRef::Linked(name) if name == DEVELOPMENT_NAME => own
+                .named(name)
+                .map_or_else(|_| name.clone(), |edge| host_name(&edge)),
             HubRef::Linked(name) => name.clone(),
         }
     }
+}
+
+/// The hub's name. A development cluster's does not resolve, so an alias stands in: a host name that was given to it,
+/// or else the address of its first node.
+fn host_name(edge: &Edge) -> String {
+    let name = edge.hub().to_string();
+    let settings = edge
+        .client()
+        .access_settings()
+        .filter(|_| name == DEVELOPMENT_NAME);
+    let aliases = settings
+        .iter()
+        .flat_map(|settings| &settings.configuration.aliases);
+    let usable = aliases
+        .map(HubName::as_str)
+        .filter(|alias| ![DEVELOPMENT_NAME, "localhost"].contains(alias));
+    let best = usable.min_by_key(|alias| {
+        alias
+            .parse::<IpAddr>()
+            .map(|address| address.is_loopback())
+            .ok()
+    });
+    best.map_or(name, str::to_owned)
 }

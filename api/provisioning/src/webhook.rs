@@ -102,11 +102,14 @@ impl WebhookCall {
             EnrollmentKind::Individual => "individualEnrollment",
             EnrollmentKind::Group => "enrollmentGroup",
         };
-        let shown = enrollment.show(Detail {
-            credentials: false,
-            twin: true,
-            whole_url: false,
-        });
+        let shown = enrollment.show(
+            own,
+            Detail {
+                credentials: false,
+                twin: true,
+                whole_url: false,
+            },
+        );
         let body = json!({field: shown, "linkedHubs": names, "deviceRuntimeContext": context});
         Some(WebhookCall {
             url,

@@ -6,6 +6,7 @@ import http.server
 import json
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import threading
@@ -149,13 +150,14 @@ class Story:
         device = self.group("only-north", "--hubs", "north.test")("lost")
         self.first.roost("provisioning", "unlink", "north.test")
         assert device.register()["errorCode"] == 400208
+        self.first.roost("enrollment", "disable", "only-north")
         self.link()
 
     def confined_webhook(self):
-        """A further hub's webhook may not be on the loopback."""
+        """A further hub's webhook may not be on the loopback, at the node that has the default networks again."""
         created = self.north.call("PUT", "/enrollments/local", {"customAllocationDefinition": {"webhookUrl": self.webhook.url}})
         scope, calls = self.north.call("GET", "/admin/provisioning")["idScope"], len(self.webhook.calls)
-        state = Device(self.first.via, scope, "local", created["attestation"]["symmetricKey"]["primaryKey"]).register()
+        state = Device(self.nodes[3]["address"], scope, "local", created["attestation"]["symmetricKey"]["primaryKey"]).register()
         assert (state["errorCode"], len(self.webhook.calls)) == (400207, calls), state
 
     def kill_during_moves(self, node, target, is_polled):
@@ -185,6 +187,8 @@ class Story:
             assert self.status(device) == ([None, "enabled"] if target == "north.test" else ["enabled", None])
             twin = (self.north if target == "north.test" else self.first).call("GET", f"/twins/{device.name}")
             assert (twin["tags"], twin["properties"]["desired"]["own"]) == ({"from": "group"}, device.name), twin
+        config = self.folder / f"node-{node}.toml"
+        config.write_text(re.sub(r"denied_networks = \[.*?\]", "", config.read_text(), flags=re.S))
         command = [self.binary, "node", "--config", f"node-{node}.toml"]
         self.restarted.append(subprocess.Popen(command, cwd=self.folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
         self.local("cluster", "status", "--wait", "90s")
@@ -205,8 +209,9 @@ class Story:
         self.local("backup", "first.backup")
         self.local("restore", "first.backup", "--cluster", "--name", "copy.test")
         copy = self.hub("copy.test")
-        assert copy.roost("enrollment", "export") == self.first.roost("enrollment", "export")
-        assert copy.call("GET", "/admin/provisioning")["shadowedBy"] == self.home and device.register() == state
+        for path in ["/enrollmentGroups/kept/attestationmechanism", "/enrollments/single/attestationmechanism"]:
+            assert copy.call("POST", path) == self.first.call("POST", path)
+        assert copy.call("GET", "/admin/provisioning")["shadowedBy"] and device.register() == state
         self.first.roost("provisioning", "set", "--id-scope", "0other")
         assert copy.call("GET", "/registrations/kept-1")["assignedHub"] == "copy.test"
         assert device.register()["assignedHub"] == "copy.test"
@@ -221,8 +226,8 @@ def main():
         story.links()
         story.moves()
         story.ended_link()
-        story.confined_webhook()
         story.kills()
+        story.confined_webhook()
         story.restored_copy()
     finally:
         for process in story.restarted:

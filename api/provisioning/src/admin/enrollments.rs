@@ -76,7 +76,9 @@ impl Administration {
             whole_url: false,
             ..self.detail(true)
         };
-        Ok(stored.map(|stored| stored.show(detail)).unwrap_or_default())
+        Ok(stored
+            .map(|stored| stored.show(&self.edge, detail))
+            .unwrap_or_default())
     }
 
     /// Deletes an enrollment. Its devices and their registrations stay.
@@ -186,7 +188,10 @@ impl Administration {
             let mut rest = catalog.groups.range::<str, _>((start, Bound::Unbounded));
             let page: Vec<_> = rest.by_ref().take(max).collect();
             return Ok(Page {
-                items: page.iter().map(|(_, group)| group.show(detail)).collect(),
+                items: page
+                    .iter()
+                    .map(|(_, group)| group.show(&self.edge, detail))
+                    .collect(),
                 continuation: rest.next().and(page.last()).map(|(id, _)| (*id).clone()),
             });
         }
@@ -241,7 +246,7 @@ impl Administration {
     ) -> api::Enrollment {
         api::Enrollment {
             registration_state: registration.map(|registration| registration.state(&self.edge)),
-            ..enrollment.show(detail)
+            ..enrollment.show(&self.edge, detail)
         }
     }
 }

@@ -32,7 +32,7 @@ impl Administration {
         let groups = Catalog::of(edge)?.groups.len();
         Ok(ProvisioningStatus {
             id_scope: settings.scope,
-            host_name: edge.hub().to_string(),
+            host_name: HubRef::Own.name(edge),
             overwrite: settings.overwrite,
             linked_hubs,
             shadowed_by: other.map(|other| other.hub().to_string()),

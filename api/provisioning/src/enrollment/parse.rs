@@ -15,7 +15,7 @@ use super::{
 use crate::error::Error;
 use crate::id::{Id, shortened};
 use crate::random;
-use crate::settings::Settings;
+use crate::settings::{HubRef, Settings};
 
 const MAX_CERTIFICATE_BYTES: usize = 16 * 1024;
 const MAX_INFORMATION_BYTES: usize = 8 * 1024;
@@ -54,8 +54,9 @@ impl Parser<'_> {
             twin: self.twin(document.initial_twin, stored)?,
             iot_edge: document.capabilities.and_then(|one| one.iot_edge) == Some(true),
             policy: policy(document.allocation_policy, webhook.is_some())?,
-            hubs: self.hubs("iotHubs", hubs)?,
-            only_hub: (self.hubs("iotHubHostName", given(document.iot_hub_host_name))?).pop(),
+            hubs: self.hubs("iotHubs", hubs, stored)?,
+            only_hub: (self.hubs("iotHubHostName", given(document.iot_hub_host_name), stored)?)
+                .pop(),
             webhook,
             may_change_hub: reprovision.update_hub_assignment.unwrap_or(true),
             migrates_data: reprovision.migrate_device_data.unwrap_or(true),
@@ -98,20 +99,29 @@ impl Parser<'_> {
         }
     }
 
+    /// A hub that was unlinked may stay, so that the enrollment can still be disabled.
     fn hubs(
         &self,
         field: &str,
         names: impl IntoIterator<Item = String>,
-    ) -> Result<Vec<String>, Error> {
+        stored: Option<&Enrollment>,
+    ) -> Result<Vec<HubRef>, Error> {
         let mut hubs = Vec::new();
         for name in names {
-            let hub = self.settings.find_hub(self.edge, &name).ok_or_else(|| {
-                let name = shortened(&name);
-                Error::field(field, format!("{name:?} must be this hub or a linked one"))
-            })?;
-            let name = hub.name(self.edge);
-            if !hubs.contains(&name) {
-                hubs.push(name);
+            let mut kept = stored
+                .into_iter()
+                .flat_map(|stored| stored.hubs.iter().chain(&stored.only_hub));
+            let kept = kept.find(|hub| hub.name(self.edge) == name).cloned();
+            let hub = self
+                .settings
+                .find_hub(self.edge, &name)
+                .or(kept)
+                .ok_or_else(|| {
+                    let name = shortened(&name);
+                    Error::field(field, format!("{name:?} must be this hub or a linked one"))
+                })?;
+            if !hubs.contains(&hub) {
+                hubs.push(hub);
             }
         }
         Ok(hubs)

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use roost_admin::provisioning as api;
+use roost_edge::Edge;
 use roost_model::Patch;
 use roost_model::x509::thumbprints;
 use serde_json::{Map, Value};
@@ -20,7 +21,7 @@ pub(crate) struct Detail {
 }
 
 impl Enrollment {
-    pub(crate) fn show(&self, detail: Detail) -> api::Enrollment {
+    pub(crate) fn show(&self, own: &Edge, detail: Detail) -> api::Enrollment {
         let id = |kind| (self.kind == kind).then(|| self.id.as_str().to_owned());
         let information = self.device_information.as_deref();
         api::Enrollment {
@@ -41,8 +42,8 @@ impl Enrollment {
                 iot_edge: Some(self.iot_edge),
             }),
             allocation_policy: Some(self.policy.name().to_owned()),
-            iot_hubs: Some(self.hubs.clone()),
-            iot_hub_host_name: self.only_hub.clone(),
+            iot_hubs: Some(self.hubs.iter().map(|hub| hub.name(own)).collect()),
+            iot_hub_host_name: self.only_hub.as_ref().map(|hub| hub.name(own)),
             custom_allocation_definition: self.webhook.as_ref().map(|webhook| {
                 api::CustomAllocation {
                     webhook_url: Some(match detail.whole_url {
