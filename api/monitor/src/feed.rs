@@ -10,13 +10,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use roost_actors::HubClient;
 use roost_admin::monitor::{self, StreamPosition};
-use roost_model::Permissions;
 use roost_model::feed::{Category, Operation};
+use roost_model::{Permissions, Timestamp};
 use tokio::time::timeout;
 
 use crate::audit::{AuditLog, LogKind};
 use crate::error::MonitorError;
-use crate::merge::{Batch, Entry, Merge, Opening, Source as _, Start, Tails};
+use crate::merge::{Batch, Cursor, Entry, Merge, Opening, Source as _, Start, Tails};
 use crate::viewers::Viewer;
 pub use filter::FeedFilter;
 pub(crate) use source::FeedSource;
@@ -44,7 +44,7 @@ impl FeedReader {
     ) -> Result<Self, MonitorError> {
         let filter = filter.for_caller(permissions)?;
         if let Start::Cursor(cursor) = start
-            && !cursor.keys().all(|key| key.starts_with(['n', 'a']))
+            && !cursor.keys().all(|key| key.starts_with(['n', 'a', 't']))
         {
             return Err(MonitorError::invalid(
                 "invalid cursor: must be a cursor of the feed, not of telemetry",
@@ -59,16 +59,23 @@ impl FeedReader {
                 LogKind::ALL.map(|kind| FeedSource::Audit(AuditLog::new(hub.clone(), kind))),
             );
         }
+        let now = hub.unit().cluster().clock().now();
         let openings = join_all(sources.into_iter().map(|source| opening(source, start))).await;
         let after = match start {
             Start::After(time) => Some(*time),
-            _ => None,
+            Start::Cursor(cursor) => cursor.position(Cursor::TIME_KEY).map(Timestamp),
+            // A source that does not answer is read from its beginning later, and its past is not wanted.
+            Start::Latest | Start::Last(_) => {
+                openings.iter().any(|one| one.end.is_err()).then_some(now)
+            }
+            Start::Earliest => None,
         };
-        let filter = Box::new(move |entry: &Entry<Operation>| {
-            after.is_none_or(|after| entry.time > after) && filter.matches(&entry.item)
-        });
+        let filter = Box::new(move |entry: &Entry<Operation>| filter.matches(&entry.item));
         let mut merge = Merge::new(tails, TAIL_BYTES, filter, rate);
         merge.open(openings, start).await;
+        if let Some(time) = after {
+            merge.begin_after(time);
+        }
         let hub = hub.clone();
         Ok(FeedReader { hub, merge, viewer })
     }

@@ -88,6 +88,7 @@ pub(crate) struct Merge<S: Source> {
     inputs: Vec<Input<S>>,
     filter: Box<Filter<S::Item>>,
     rate: Option<Rate>,
+    after: Option<Timestamp>,
     /// The input that is filled first, so that none starves when the buffers are full.
     turn: usize,
     next_scan: Instant,
@@ -118,6 +119,7 @@ impl<S: Source> Merge<S> {
             inputs: Vec::new(),
             filter,
             rate: rate.map(Rate::new),
+            after: None,
             turn: 0,
             next_scan: Instant::now(),
             skipped: 0,
@@ -146,11 +148,18 @@ impl<S: Source> Merge<S> {
     }
 
     pub(crate) fn add(&mut self, opening: Opening<S>) {
-        let end = *opening.end.as_ref().unwrap_or(&0);
         let tail = self
             .tails
-            .open(opening.source, opening.end, self.tail_bytes);
-        self.inputs.push(Input::new(tail, opening.position, end));
+            .open(opening.source, opening.end.clone(), self.tail_bytes);
+        self.inputs
+            .push(Input::new(tail, opening.position, opening.end));
+    }
+
+    /// Leaves out the entries up to a time from now on, and says so in the cursor.
+    pub(crate) fn begin_after(&mut self, time: Timestamp) {
+        let filter = std::mem::replace(&mut self.filter, Box::new(|_| false));
+        self.filter = Box::new(move |entry| entry.time > time && filter(entry));
+        self.after = Some(time);
     }
 
     pub(crate) fn sources(&self) -> impl Iterator<Item = &S> {
@@ -301,11 +310,12 @@ impl<S: Source> Merge<S> {
     }
 
     fn cursor(&self) -> String {
-        Cursor::format(
-            self.inputs
-                .iter()
-                .map(|input| (input.key.as_str(), input.position())),
-        )
+        let positions = self
+            .inputs
+            .iter()
+            .map(|input| (input.key.as_str(), input.position()));
+        let after = self.after.map(|time| (Cursor::TIME_KEY, time.as_millis()));
+        Cursor::format(positions.chain(after))
     }
 }
 

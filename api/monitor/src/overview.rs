@@ -1,6 +1,6 @@
 //! The numbers of a hub from all nodes, computed once for all who ask at about the same time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,6 +89,7 @@ fn overview(hub: &HubClient, survey: &Survey) -> Overview {
         .iter()
         .map(|(id, report)| node(*id, report.as_ref()))
         .collect();
+    let leaders = leaders(hub, survey);
     Overview {
         hub: hub.unit().label(),
         time: survey.time.to_iso(),
@@ -102,7 +103,7 @@ fn overview(hub: &HubClient, survey: &Survey) -> Overview {
             .reduce(f64::max),
         nodes,
         partitions: partitions()
-            .map(|id| partition(id, survey.partition(id)))
+            .map(|id| partition(id, leaders.get(&id.get()).copied(), survey.partition(id)))
             .collect(),
         consumer_groups: Vec::new(),
         throttles: throttles(survey),
@@ -141,12 +142,38 @@ fn node(id: NodeId, report: Option<&NodeReport>) -> NodeOverview {
     }
 }
 
-fn partition(id: PartitionId, best: Option<(NodeId, &ReplicaReport)>) -> PartitionOverview {
+/// The leader of each partition, if it can lead: one that has lost its majority does not know that at once.
+fn leaders(hub: &HubClient, survey: &Survey) -> BTreeMap<u16, u64> {
+    let status = hub.unit().status();
+    let is_up = |id: u64| {
+        status
+            .nodes
+            .iter()
+            .any(|node| node.id == id && node.reachable)
+    };
+    let silent = survey.silent_nodes();
+    let leaders = status.partitions.iter().filter_map(|partition| {
+        let (node, replica) = survey.partition(PartitionId(partition.id))?;
+        let reached = replica.voters.iter().filter(|voter| is_up(voter.get()));
+        let has_majority = reached.count() * 2 > replica.voters.len();
+        // A node of an older release gives no report, and may lead all the same.
+        let unreported = partition
+            .leader
+            .filter(|id| is_up(*id) && silent.contains(id));
+        let leader = replica.leads.then_some(node.get()).or(unreported)?;
+        has_majority.then_some((partition.id, leader))
+    });
+    leaders.collect()
+}
+
+fn partition(
+    id: PartitionId,
+    leader: Option<u64>,
+    best: Option<(NodeId, &ReplicaReport)>,
+) -> PartitionOverview {
     PartitionOverview {
         id: id.get(),
-        leader: best
-            .filter(|(_, replica)| replica.leads)
-            .map(|(node, _)| node.get()),
+        leader,
         term: best.map(|(_, replica)| replica.term),
         events: best.map(|(_, replica)| replica.next_sequence.get()),
         replicas: best

@@ -30,5 +30,5 @@ main(async (given) => {
   await device.close();
 
   const registry = Registry.fromConnectionString(given.owner);
-  assert.deepStrictEqual(await failures(() => registry.getRegistryStatistics()), ['ThrottlingError']);
+  assert.deepStrictEqual(await failures(() => registry.get('lamp')), ['ThrottlingError']);
 });

@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from azure.iot.device import IoTHubDeviceClient
-from azure.iot.device.exceptions import ServiceError
+from azure.iot.device.exceptions import ClientError
 
 MESSAGES = 8
 
@@ -23,8 +23,8 @@ def twin_reads_fail_with_429_and_work_again(client):
     for _ in range(200):
         try:
             client.get_twin()
-        except ServiceError as error:
-            assert "429" in f"{error} {error.__cause__}", error
+        except ClientError as error:
+            assert "429" in str(error.__cause__), error
             throttled = True
             time.sleep(0.2)
         else:

@@ -14,6 +14,9 @@ const MAX_QUOTED_CHARS: usize = 64;
 pub struct Cursor(BTreeMap<String, u64>);
 
 impl Cursor {
+    /// The key of the time up to which entries are left out, for sources that have no position for that time.
+    pub(crate) const TIME_KEY: &'static str = "t";
+
     pub(crate) fn position(&self, key: &str) -> Option<u64> {
         self.0.get(key).copied()
     }

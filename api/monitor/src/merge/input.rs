@@ -38,8 +38,11 @@ pub(super) struct Input<S: Source> {
 }
 
 impl<S: Source> Input<S> {
-    pub(super) fn new(tail: Arc<Tail<S>>, position: u64, end: u64) -> Self {
-        let error = tail.ring.lock().error.clone();
+    pub(super) fn new(tail: Arc<Tail<S>>, position: u64, end: Result<u64, MonitorError>) -> Self {
+        let (end, error, pause) = match end {
+            Ok(end) => (end, None, Duration::ZERO),
+            Err(error) => (0, Some(error), RETRY_INTERVAL),
+        };
         Input {
             key: tail.source.key(),
             tail,
@@ -48,7 +51,7 @@ impl<S: Source> Input<S> {
             scanned: position,
             end,
             error,
-            retry_at: Instant::now(),
+            retry_at: Instant::now() + pause,
         }
     }
 

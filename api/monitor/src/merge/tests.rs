@@ -173,3 +173,11 @@ async fn a_source_that_is_down_is_named_holds_up_no_other_and_is_caught_up_with(
     assert_eq!(drain(&mut merge).await, (even(0..4), 0));
     assert!(merge.take_position().unavailable.is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_time_to_begin_after_is_part_of_the_cursor() {
+    let mut merge = reader(&tails(), &[&Log::new("a", 0..10)], Start::Earliest, 0).await;
+    merge.begin_after(Timestamp(5));
+    assert_eq!(merge.take_position().cursor, "a:0,t:5");
+    assert_eq!(drain(&mut merge).await, (vec![6, 8], 0));
+}

@@ -26,10 +26,14 @@ pub(super) fn request(hub: &str, node: NodeId, operations: &[Operation]) -> Valu
 
 fn record(operation: &Operation) -> Value {
     let nanos = (u128::from(operation.time.as_millis()) * 1_000_000).to_string();
-    let body = match &operation.reason {
-        Some(reason) => format!("{}: {reason}", operation.operation),
-        None => operation.operation.clone(),
-    };
+    let mut body = format!("{:?} {}", operation.category, operation.operation);
+    body.extend(
+        operation
+            .device_id
+            .iter()
+            .map(|device| format!(" {device}")),
+    );
+    body.extend(operation.reason.iter().map(|reason| format!(": {reason}")));
     json!({
         "timeUnixNano": nanos,
         "observedTimeUnixNano": nanos,
@@ -104,7 +108,10 @@ mod tests {
         let record = record(&operation);
         assert_eq!(record["timeUnixNano"], "1500000000");
         assert_eq!(record["severityNumber"], 17);
-        assert_eq!(record["body"]["stringValue"], "deviceConnect: wrong key");
+        assert_eq!(
+            record["body"]["stringValue"],
+            "Connections deviceConnect: wrong key"
+        );
         let code = json!({"key": "roost.code", "value": {"intValue": "401003"}});
         assert!(record["attributes"].as_array().unwrap().contains(&code));
     }

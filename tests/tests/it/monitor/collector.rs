@@ -66,7 +66,13 @@ async fn a_collector_that_is_busy_at_first_gets_each_record_once() {
         .iter()
         .map(|record| &record["body"]["stringValue"])
         .collect();
-    assert_eq!(bodies, ["create device", "deviceConnect"]);
+    assert_eq!(
+        bodies,
+        [
+            "Administrative create device lamp",
+            "Connections deviceConnect lamp"
+        ]
+    );
     let device = json!({"key": "roost.device_id", "value": {"stringValue": "lamp"}});
     assert!(
         records[1]["attributes"]

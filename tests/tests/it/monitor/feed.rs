@@ -84,6 +84,7 @@ async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
     );
 
     changes_are_durable_and_strangers_are_not(&mut hub).await;
+    a_reader_that_begins_without_a_quorum_gets_no_old_changes(&mut hub).await;
 }
 
 async fn changes_are_durable_and_strangers_are_not(hub: &mut OwnHub) {
@@ -133,6 +134,25 @@ async fn changes_are_durable_and_strangers_are_not(hub: &mut OwnHub) {
         serde_json::from_str::<Value>(&printed).unwrap()["deviceId"],
         "sensor-7"
     );
+}
+
+async fn a_reader_that_begins_without_a_quorum_gets_no_old_changes(hub: &mut OwnHub) {
+    hub.kill(2);
+    hub.kill(3);
+    let is_leaderless = |now: &Value| column(&now["partitions"], "leader") == ["null"; 4];
+    assert_eq!(
+        get_when(&hub.owner(), "/admin/overview", is_leaderless).await["devices"],
+        32
+    );
+    let path = "/admin/events?category=Administrative";
+    let is_cut_off = |page: &Value| page["unavailable"] == json!(["node 2", "node 3", "audit log"]);
+    let page = get_when(&hub.owner(), path, is_cut_off).await;
+    hub.start_again(2);
+    hub.start_again(3);
+    hub.until_ready().await;
+    hub.device("late").await;
+    let mut stream = EventStream::open(&hub.owner_at(2), path, page["cursor"].as_str()).await;
+    assert_eq!(stream.record().await["deviceId"], "late");
 }
 
 #[tokio::test]

@@ -5,8 +5,9 @@ use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
 use super::events::EventStream;
-use super::{get, get_when, roost, send};
-use crate::fixture::{OwnHub, SOON};
+use super::{get, get_when, policy, roost, send};
+use crate::fixture::{OwnHub, SOON, TestDevice};
+use crate::sdk::python;
 
 /// A group's lag in the first partition in which it has one, as soon as it has this basis and these unread events.
 async fn lag(hub: &OwnHub, group: &str, basis: &str, events: u64) -> Value {
@@ -107,4 +108,33 @@ async fn lag_follows_checkpoints_and_live_readers() {
     let deleted = hub.request(Method::DELETE, "/messages/events/consumerGroups/billing");
     assert!(deleted.send().await.unwrap().status().is_success());
     until_metric(&hub, series, 0.0).await;
+
+    an_event_hubs_client_has_a_position(&hub, &lamp).await;
+}
+
+async fn an_event_hubs_client_has_a_position(hub: &OwnHub, lamp: &TestDevice) {
+    let service = policy(hub, "backend", "ServiceConnect").await;
+    let (_, key) = service.split_once(';').unwrap();
+    let (address, entity) = (hub.node(1).address, lamp.credential.host.event_stream());
+    let events = format!("Endpoint=sb://{address}/;{key};EntityPath={entity}");
+    let ca = hub.folder().join("ca.pem");
+    let arguments = [
+        "--events",
+        &events,
+        "--ca",
+        ca.to_str().unwrap(),
+        "--count",
+        "1",
+    ];
+    python::run_with(&ca, "reader.py", &arguments.map(str::to_owned))
+        .await
+        .unwrap();
+    let has_read = |all: &Value| {
+        let mut partitions = all["consumerGroups"][0]["partitions"]
+            .as_array()
+            .unwrap()
+            .iter();
+        partitions.any(|lag| lag["basis"] == "departed" && lag["nextSequenceNumber"] != 0)
+    };
+    get_when(&hub.owner(), "/messages/events/lag", has_read).await;
 }
