@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use roost_edge::{Departure, PlainOptions, Refusal, Secret};
+use roost_edge::{Departure, PlainOptions, Refusal, Secret, Session};
 use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
+use tokio_util::sync::CancellationToken;
 
 use super::children::Children;
 use super::mapping::OpenMethods;
@@ -18,7 +19,7 @@ use crate::filter::excerpt;
 use crate::hub::{Hub, Settings};
 use crate::kept::KeptSession;
 use crate::login::make_gateway;
-use crate::profile::{Offline, Rights};
+use crate::profile::{Offline, Profile, Rights};
 
 const ESCAPED_IN_MODULE_ID: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
@@ -80,24 +81,39 @@ impl Connection {
             // The profile may have got its children after the device got the profile.
             make_gateway(edge.client(), &device).await?;
         }
-        let session = Arc::new(edge.connect_plain(authenticated, options).await?);
+        let session = edge.connect_plain(authenticated, options).await?;
 
-        let mut connection = Box::new(Self {
-            children: active
-                .profile
-                .has_children()
-                .then(|| Children::new(&active.profile)),
-            profile: Arc::clone(&active.profile),
+        let revoked = match is_plaintext {
+            true => active.plaintext_revoked.child_token(),
+            false => active.revoked.child_token(),
+        };
+        let mut connection = Self::new(&hub, session, &active.profile, rights, revoked);
+        connection.will_delay = will_delay;
+        if let Err(refusal) = connection
+            .claim_session(request.clean_start, expiry, &settings)
+            .await
+        {
+            note(&refusal);
+            connection.session.detach(Departure::Clean).await;
+            return Err(refusal);
+        }
+        Ok(connection)
+    }
+
+    fn new(
+        hub: &Arc<Hub>,
+        session: Session,
+        profile: &Arc<Profile>,
+        rights: Rights,
+        revoked: CancellationToken,
+    ) -> Box<Self> {
+        Box::new(Self {
+            hub: Arc::clone(hub),
+            session: Arc::new(session),
+            profile: Arc::clone(profile),
             rights: Arc::new(rights),
-            revoked: if is_plaintext {
-                &active.plaintext_revoked
-            } else {
-                &active.revoked
-            }
-            .child_token(),
-            hub: Arc::clone(&hub),
-            session,
-            will_delay,
+            revoked,
+            will_delay: Duration::ZERO,
             is_resumed: false,
             saver: None,
             subscriptions: Vec::new(),
@@ -111,16 +127,8 @@ impl Connection {
             commands: Commands::default(),
             methods: OpenMethods::default(),
             desired_version: 0,
-        });
-        if let Err(refusal) = connection
-            .claim_session(request.clean_start, expiry, &settings)
-            .await
-        {
-            note(&refusal);
-            connection.session.detach(Departure::Clean).await;
-            return Err(refusal);
-        }
-        Ok(connection)
+            children: profile.has_children().then(|| Children::new(profile)),
+        })
     }
 
     async fn claim_session(
