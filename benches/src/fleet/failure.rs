@@ -64,7 +64,8 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
     stage.drain().await?;
 
     let counts = stage.fleet.take_recent();
-    if !counts.waits.is_empty() {
+    // A cold start has no bystanders.
+    if scenario != Scenario::ColdStart && !counts.waits.is_empty() {
         let goal = match scenario {
             Scenario::Pause => PAUSE_WAIT_GOAL_SECONDS,
             _ => WAIT_GOAL_SECONDS,
