@@ -22,6 +22,7 @@ mod http;
 mod hubs;
 mod jobs;
 mod limits;
+mod logging;
 mod manual;
 mod monitor;
 mod mqtt;
