@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep_until};
 /// How often a timer is set.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// The delay that timers have on a healthy machine. It is not counted.
-const TOLERANCE: Duration = Duration::from_millis(20);
+const TOLERATED_DELAY: Duration = Duration::from_millis(20);
 /// A delay stays recent for one or two periods of this length.
-const PERIOD: Duration = Duration::from_secs(1);
+const RECENT_PERIOD: Duration = Duration::from_secs(1);
 
 /// The delays of one runtime's timers. Cheap to clone and to ask.
 #[derive(Debug, Clone, Default)]
@@ -72,13 +72,16 @@ impl Drop for Measuring<'_> {
 impl Samples {
     fn current(&self) -> Duration {
         let overdue = self.due.map_or(Duration::ZERO, |due| due.elapsed());
-        overdue.saturating_sub(TOLERANCE)
+        overdue.saturating_sub(TOLERATED_DELAY)
     }
 
     /// Records the delay of the running timer, and returns when the next one is due.
     fn restart(&mut self, interval: Duration) -> Instant {
         let (delay, now) = (self.current(), Instant::now());
-        if self.period_start.is_none_or(|start| now >= start + PERIOD) {
+        if self
+            .period_start
+            .is_none_or(|start| now >= start + RECENT_PERIOD)
+        {
             self.period_start = Some(now);
             self.worst = [Duration::ZERO, self.worst[0]];
         }
@@ -104,10 +107,10 @@ mod tests {
         advance(Duration::from_secs(3)).await;
         let stall = lateness.total();
         assert!((2800..=3000).contains(&stall.as_millis()), "{stall:?}");
-        sleep(PERIOD / 2).await;
+        sleep(RECENT_PERIOD / 2).await;
         assert_eq!(lateness.recent(), stall);
 
-        sleep(3 * PERIOD).await;
+        sleep(3 * RECENT_PERIOD).await;
         assert_eq!(lateness.recent(), Duration::ZERO);
         assert_eq!(lateness.total(), stall);
     }

@@ -8,7 +8,7 @@ use super::*;
 use crate::sim::invariant;
 
 const ZONES: [[u64; 2]; 3] = [[1, 2], [3, 4], [5, 6]];
-const DELAY: Duration = Duration::from_secs(8);
+const HEALING_DELAY: Duration = Duration::from_secs(8);
 
 /// The voters of each partition as its leader knows them; none unless all are led, and have the voters of their placement.
 fn settled_voters(world: &World) -> Option<Vec<Vec<u64>>> {
@@ -85,11 +85,11 @@ fn the_loss_of_any_zone_stops_no_partition() {
 
 /// Kills a node that has a replica, and waits until its neighbour in the zone has taken over.
 fn lose_node(world: &mut World) -> (NodeId, u64) {
-    set_delay(world, 1, DELAY);
+    set_delay(world, 1, HEALING_DELAY);
     let victim = meta(world, 1).replicas(FIRST_UNIT, PartitionId(0))[0];
     let witness = victim.get() % 6 + 1;
     world.crash(victim, Loss::Unsynced).unwrap();
-    pass(world, DELAY.as_millis() as u64 - 1_000);
+    pass(world, HEALING_DELAY.as_millis() as u64 - 1_000);
     let replicas = meta(world, witness);
     let replicas = replicas.replicas(FIRST_UNIT, PartitionId(0));
     assert!(replicas.contains(&victim), "healed before the delay");
@@ -121,7 +121,7 @@ fn an_evacuated_node_that_comes_and_goes_gets_no_replicas_until_it_stays() {
     };
     for _ in 0..3 {
         world.start(victim).unwrap();
-        pass(&mut world, DELAY.as_millis() as u64 - 2_000);
+        pass(&mut world, HEALING_DELAY.as_millis() as u64 - 2_000);
         assert!(!holds_replicas(&world));
         let left = invariant::leftovers(&world.nodes[&victim], FIRST_UNIT);
         let is_stale = |left: &String| left == "rows in table identity";
@@ -153,13 +153,13 @@ fn an_upgraded_cluster_does_not_heal_until_its_operator_says_so() {
     assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
     until_voters(&mut world, is_spread);
     let set = command(&mut world, 1, |cluster| async move {
-        cluster.set_healing(None, Some(DELAY)).await
+        cluster.set_healing(None, Some(HEALING_DELAY)).await
     });
     assert!(!set.unwrap().enabled);
     let victim = meta(&world, 1).replicas(FIRST_UNIT, PartitionId(0))[0];
     let witness = victim.get() % 6 + 1;
     world.crash(victim, Loss::Nothing).unwrap();
-    pass(&mut world, 2 * DELAY.as_millis() as u64);
+    pass(&mut world, 2 * HEALING_DELAY.as_millis() as u64);
     let placement = meta(&world, witness);
     assert!(
         placement
