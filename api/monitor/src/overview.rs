@@ -8,7 +8,8 @@ use roost_actors::{HubClient, NodeReport, ReplicaReport};
 use roost_admin::monitor::{
     ConsumerLag, NodeOverview, Overview, PartitionOverview, ReplicaOverview, ThrottleOverview,
 };
-use roost_model::{NodeId, PartitionId};
+use roost_cluster::ClusterStatus;
+use roost_model::{Level, NodeId, PartitionId};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -84,12 +85,13 @@ fn overview(hub: &HubClient, survey: &Survey) -> Overview {
             .map(|id| Some(number(survey.partition(id)?.1)))
             .sum()
     };
+    let status = hub.unit().status();
     let nodes: Vec<_> = survey
         .nodes
         .iter()
-        .map(|(id, report)| node(*id, report.as_ref()))
+        .map(|(id, report)| node(*id, report.as_ref(), &status))
         .collect();
-    let leaders = leaders(hub, survey);
+    let leaders = leaders(&status, survey);
     Overview {
         hub: hub.unit().label(),
         time: survey.time.to_iso(),
@@ -130,11 +132,17 @@ fn throttles(survey: &Survey) -> Vec<ThrottleOverview> {
     all
 }
 
-fn node(id: NodeId, report: Option<&NodeReport>) -> NodeOverview {
+fn node(id: NodeId, report: Option<&NodeReport>, status: &ClusterStatus) -> NodeOverview {
+    let link = status
+        .nodes
+        .iter()
+        .find(|node| node.id == id.get() && node.reachable);
+    let level = link.and_then(|node| node.newest_level);
     let sync_micros = report.and_then(|report| report.sync_micros);
     NodeOverview {
         id: id.get(),
         answers: report.is_some(),
+        is_older: level.is_some_and(|level| level < Level::DOCUMENTS.0),
         version: report.map(|report| report.version.clone()),
         connections: report.map(|report| report.sessions),
         fsync_p50_ms: sync_micros.map(|(median, _)| f64::from(median) / 1000.0),
@@ -143,8 +151,7 @@ fn node(id: NodeId, report: Option<&NodeReport>) -> NodeOverview {
 }
 
 /// The leader of each partition, if it can lead: one that has lost its majority does not know that at once.
-fn leaders(hub: &HubClient, survey: &Survey) -> BTreeMap<u16, u64> {
-    let status = hub.unit().status();
+fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
     let is_up = |id: u64| {
         status
             .nodes

@@ -31,13 +31,15 @@ pub struct Overview {
     pub refusals: Vec<RefusalCount>,
 }
 
-/// One node. All but `id` and `answers` are null when it does not answer.
+/// One node. Its version and numbers are null when it does not answer.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeOverview {
     pub id: u64,
     /// False also for a node of an older release.
     pub answers: bool,
+    /// Whether it is up, and runs a release that cannot report.
+    pub is_older: bool,
     pub version: Option<String>,
     /// The hub's sessions whose sockets it holds.
     pub connections: Option<u64>,
