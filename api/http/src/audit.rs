@@ -1,7 +1,7 @@
 //! The audit log: a line for every request that changes a hub or the cluster.
 //!
 //! ```text
-//!  dispatch ─ Record::begin ─► guard: by whom ─► handler: what the path does not say ─► a line
+//!  dispatch ─ begin_action ─► guard: by whom ─► handler: what the path does not say ─► a line
 //! ```
 //!
 //! All lines have the target `audit`. Daily traffic (telemetry, messages, twins, methods, checkpoints) writes none.
@@ -9,7 +9,6 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use actix_web::http::header;
 use actix_web::{HttpMessage, HttpRequest, web};
 use roost_edge::{Edge, Principal};
 use roost_model::ErrorCode;
@@ -17,9 +16,7 @@ use roost_monitor::{Change, Monitor};
 
 use crate::error::{ApiError, ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
-use crate::params::Params;
 use crate::respond::Answer;
-use crate::route::{Access, Route};
 use crate::state::Shared;
 
 /// Characters of a name in a line.
@@ -98,18 +95,7 @@ pub(crate) fn check_room() -> Result<(), ApiError> {
 // === impl Record ===
 
 impl Record {
-    /// Notes what a request is about to change; nothing for one that changes nothing of the hub.
-    pub(crate) fn begin(request: &HttpRequest, route: &Route, params: &Params) -> Option<Pending> {
-        let is_update = request.headers().contains_key(header::IF_MATCH);
-        let action = route.audited_action(is_update)?;
-        let pending = Record::begin_action(request, action, &params.joined());
-        update_record(request, |record| {
-            record.is_operators = route.access == Access::Operator
-        });
-        Some(pending)
-    }
-
-    /// The same for a request that has no row in the tables of routes.
+    /// Notes what a request is about to change.
     pub(crate) fn begin_action(request: &HttpRequest, action: &'static str, name: &str) -> Pending {
         let record = Record {
             action,
@@ -134,6 +120,11 @@ impl Record {
         };
         update_record(request, |record| record.by = Some(by.clone()));
         request.extensions_mut().insert(Accepted(by));
+    }
+
+    /// Notes that the route is the operator's: unless a hub is named, the change is one of the cluster.
+    pub(crate) fn set_operators(request: &HttpRequest) {
+        update_record(request, |record| record.is_operators = true);
     }
 
     /// Notes the hub that is changed.

@@ -5,7 +5,7 @@ use actix_web::{HttpMessage, HttpRequest, web};
 use roost_edge::{Credential, Edge, Principal, Protocol};
 use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 
-use crate::audit::{self, Record};
+use crate::audit::{self, Pending, Record};
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::feed::Running;
@@ -27,7 +27,7 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Ans
     if route.audited_action(false).is_some() {
         audit::check_room().map_err(|error| in_form_of(route, error))?;
     }
-    let change = Record::begin(&request, route, &found.params);
+    let change = begin_audit(&request, &found);
     let running = Running::begin(&request, &found);
     let answer = serve(request, payload, found).await;
     let answer = answer.map_err(|error| in_form_of(route, error));
@@ -38,6 +38,17 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Ans
         change.answered(&answer);
     }
     answer
+}
+
+/// Begins the audit record, if the route has an action.
+pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pending> {
+    let is_update = request.headers().contains_key(header::IF_MATCH);
+    let action = found.route.audited_action(is_update)?;
+    let pending = Record::begin_action(request, action, &found.params.joined());
+    if found.route.access == Access::Operator {
+        Record::set_operators(request);
+    }
+    Some(pending)
 }
 
 /// The error in the form that the route's clients read.

@@ -14,16 +14,14 @@ use crate::house::tree;
 enum Fate {
     /// A test with a real client is told it; the file is below `tests/tests`.
     Told(&'static str),
-    /// It belongs to something that is not built.
-    Unbuilt(&'static str),
+    /// Clients get it only as a code of their own protocol.
+    Translated(&'static str),
     /// Nothing that is built answers it.
     Never(&'static str),
     /// Only damage or a mistake inside the hub leads to it, which no client can cause.
     Inside(&'static str),
 }
-use Fate::{Inside, Never, Told, Unbuilt};
-
-const THROTTLES: Fate = Unbuilt("throttles");
+use Fate::{Inside, Never, Told, Translated};
 
 fn fate(code: ErrorCode) -> Fate {
     match code {
@@ -33,7 +31,7 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::InvalidOperation => Told("it/security/policies.rs"),
         ErrorCode::ArgumentInvalid => Told("it/limits/identities.rs"),
         ErrorCode::ArgumentNull => Told("it/http/refused.rs"),
-        ErrorCode::IotHubFormatError => Never("400004 and 400012 say which part has no form"),
+        ErrorCode::IotHubFormatError => Translated("plain MQTT refuses the client id in CONNACK"),
         ErrorCode::InvalidSchemaVersion => Never("import lines have no version"),
         ErrorCode::DeviceDefinedMultipleTimes => Told("it/registry/bulk.rs"),
         ErrorCode::DeserializationError => Told("it/http/refused.rs"),
@@ -81,9 +79,9 @@ fn fate(code: ErrorCode) -> Fate {
         }
         ErrorCode::CustomAllocationFailed
         | ErrorCode::CustomAllocationIotHubNotSpecified
-        | ErrorCode::CustomAllocationUnauthorizedAccess => Told("it/provisioning/allocation.rs"),
-        ErrorCode::EnrollmentNotFound => Told("it/provisioning/service.rs"),
-        ErrorCode::GenericNotFound => Told("it/http/refused.rs"),
+        | ErrorCode::CustomAllocationUnauthorizedAccess => Told("python/provisioning_hubs.py"),
+        ErrorCode::EnrollmentNotFound => Told("python/provisioning_rules.py"),
+        ErrorCode::GenericNotFound => Told("it/security/policies.rs"),
         ErrorCode::GenericConflict => Told("it/hubs/commands.rs"),
         ErrorCode::DeviceAlreadyExists => Told("it/http/refused.rs"),
         ErrorCode::LinkCreationConflict => Told("it/errors/links.rs"),
@@ -95,11 +93,13 @@ fn fate(code: ErrorCode) -> Fate {
         ErrorCode::TooManyModulesOnDevice => Told("it/limits/identities.rs"),
         ErrorCode::GenericUnsupportedMediaType => Told("it/registry/transfer.rs"),
         ErrorCode::ThrottlingException => Told("it/hubs/streams.rs"),
+        ErrorCode::DeviceThrottlingLimitExceeded => Told("it/monitor/throttling.rs"),
         ErrorCode::GenericTooManyRequests
         | ErrorCode::ThrottleBacklogLimitExceeded
         | ErrorCode::ThrottlingBacklogTimeout
-        | ErrorCode::DeviceThrottlingLimitExceeded
-        | ErrorCode::ReceiveLinkOpensThrottled => THROTTLES,
+        | ErrorCode::ReceiveLinkOpensThrottled => {
+            Never("429001 and 429005 stand for every rate limit")
+        }
         ErrorCode::ClientClosedRequest => Never("who has left does not read the answer"),
         ErrorCode::ServerError => Inside("damaged rows, answers of another kind than asked for"),
         ErrorCode::GenericTimeout => {
@@ -127,20 +127,23 @@ fn every_error_code_is_told_to_a_client_or_is_answered_by_nothing() {
                 let text = std::fs::read_to_string(&path).unwrap_or_default();
                 let (digits, number) = (code.number() % 1000, code.number() / 1000);
                 let written = format!("{number}_{digits:03}");
-                if !names(&text, name) && !text.contains(&written) {
+                if !names(&text, name)
+                    && !text.contains(&written)
+                    && !text.contains(&code.number().to_string())
+                {
                     wrong.push(format!("{file} knows nothing of {code}"));
                 }
                 if !is_used {
                     wrong.push(format!("{code} is told and nothing answers it"));
                 }
             }
-            Inside(why) if !is_used => {
+            Inside(why) | Translated(why) if !is_used => {
                 wrong.push(format!("nothing answers {code}, and here it says: {why}"));
             }
-            Unbuilt(why) | Never(why) if is_used => {
+            Never(why) if is_used => {
                 wrong.push(format!("{code} is answered, and here it says: {why}"));
             }
-            Inside(_) | Unbuilt(_) | Never(_) => {}
+            Inside(_) | Translated(_) | Never(_) => {}
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");

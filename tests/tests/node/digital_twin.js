@@ -1,5 +1,5 @@
 'use strict';
-// The digital twin client, and a Plug and Play device over AMQP.
+// The digital twin client, and a device over AMQP, where this SDK cannot name a model.
 
 const assert = require('node:assert');
 const { Client } = require('azure-iot-device');
@@ -7,13 +7,11 @@ const { Amqp } = require('azure-iot-device-amqp');
 const { DigitalTwinClient, IoTHubTokenCredentials } = require('azure-iothub');
 const { main, until } = require('./lib');
 
-const MODEL = 'dtmi:example:Oven;1';
-
 main(async (given) => {
   const id = /DeviceId=([^;]*)/.exec(given.device)[1];
   const service = new DigitalTwinClient(new IoTHubTokenCredentials(given.owner));
   const device = Client.fromConnectionString(given.device, Amqp);
-  await device.setOptions({ ca: given.ca, modelId: MODEL });
+  await device.setOptions({ ca: given.ca });
   const twin = await device.getTwin();
   const report = (patch) => new Promise((resolve, reject) => {
     twin.properties.reported.update(patch, (error) => (error ? reject(error) : resolve()));
@@ -23,7 +21,7 @@ main(async (given) => {
   await report({ serial: 'A7', grill: { __t: 'c', temperature: 20.5 } });
 
   const before = await service.getDigitalTwin(id);
-  assert.deepStrictEqual([before.$dtId, before.$metadata.$model, before.serial, before.grill.temperature], [id, MODEL, 'A7', 20.5]);
+  assert.deepStrictEqual([before.$dtId, before.$metadata.$model, before.serial, before.grill.temperature], [id, '', 'A7', 20.5]);
   const patch = [{ op: 'add', path: '/grill/target', value: 180 }];
   await service.updateDigitalTwin(id, patch, before.eTag);
   await assert.rejects(service.updateDigitalTwin(id, patch, before.eTag), { statusCode: 412 });

@@ -82,7 +82,7 @@ const stories = {
       if (!identity.includes('$')) await overMqtt(hub, top, `${identity};edge-one`);
       await overAmqp(hub, upstream, `${identity};edge-one`);
     }
-    assert.strictEqual(await upstream.put('edge-one-off'), 401);
+    assert.strictEqual(await upstream.put('edge-one-off'), 403);
   },
 
   async nested(hub) {

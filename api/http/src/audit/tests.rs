@@ -3,6 +3,7 @@ use actix_web::http::Method;
 use actix_web::test::TestRequest;
 
 use super::Record;
+use crate::dispatch::begin_audit;
 use crate::error::ApiError;
 use crate::respond;
 use crate::route::{self, Access};
@@ -45,7 +46,7 @@ fn record(method: Method, uri: &str) -> (actix_web::HttpRequest, Option<super::P
     let request = TestRequest::with_uri(uri).method(method.clone());
     let request = request.to_http_request();
     let found = router::find(&method, request.uri().path()).unwrap();
-    let pending = Record::begin(&request, found.route, &found.params);
+    let pending = begin_audit(&request, &found);
     (request, pending)
 }
 

@@ -197,6 +197,10 @@ PATCH  /digitaltwins/{id}                                              O S
 POST   /digitaltwins/{id}/commands/{command}                           O S
 POST   /digitaltwins/{id}/components/{component}/commands/{command}    O S
 POST   /devices/{id}/applyConfigurationContent                         O S
+GET    /admin/events                                                   O R W
+GET    /admin/overview                                                 O R W
+GET    /messages/events/merged                                         O S
+GET    /messages/events/lag                                            O S
 GET    /$iothub/websocket                                              *
 GET    /$servicebus/websocket                                          *
 GET    /bridges/{hub}/{node}/{stream}/{side}                           *
