@@ -4,10 +4,10 @@ use ring::digest;
 use roost_edge::Edge;
 use roost_model::ErrorCode;
 
+use crate::assignment::Assignment;
 use crate::enrollment::{AllocationPolicy, Enrollment};
 use crate::error::Error;
 use crate::id::Id;
-use crate::registration::Assignment;
 use crate::settings::{HubRef, Settings};
 
 /// The hubs to which a device may be assigned; never empty.

@@ -22,6 +22,7 @@
 mod admin;
 mod allocation;
 mod applicant;
+mod assignment;
 mod attest;
 mod catalog;
 mod enrollment;

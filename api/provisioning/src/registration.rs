@@ -7,6 +7,7 @@ use roost_admin::provisioning::RegistrationState;
 use roost_edge::Edge;
 use roost_model::{DeviceId, ETag, Generation, Status, Timestamp};
 
+use crate::assignment::Assignment;
 use crate::attest::Proof;
 use crate::enrollment::{InitialTwin, next_time};
 use crate::error::Error;
@@ -30,14 +31,6 @@ pub(crate) struct Registration {
     pub(crate) progress: Progress,
     pub(crate) created_at: Timestamp,
     pub(crate) updated_at: Timestamp,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Assignment {
-    pub(crate) hub: HubRef,
-    pub(crate) device: DeviceId,
-    /// Tells the identity from one that somebody else has created with the same id.
-    pub(crate) generation: Generation,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -16,12 +16,12 @@ use roost_model::ErrorCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::assignment::Assignment;
 use crate::attest::{Attested, Proof};
 use crate::enrollment::{Detail, EnrollmentKind, InitialTwin};
 use crate::error::Error;
 use crate::id::{Id, shortened};
 use crate::metrics;
-use crate::registration::Assignment;
 use crate::settings::{HubRef, Settings};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

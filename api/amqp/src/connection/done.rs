@@ -8,10 +8,9 @@ use bytes::Bytes;
 use roost_actors::client::{EventPage, HubError};
 use roost_edge::{CloseReason, Delivery, Refusal, Session};
 use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId, Timestamp};
-use roost_provisioning::Applicant;
+use roost_provisioning::{Applicant, Reply};
 
 use super::Connection;
-use super::provisioning::Served;
 use crate::backlog::Held;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, DeliveryId, LinkId};
@@ -122,6 +121,15 @@ pub(crate) enum Done {
     HubDeleted(Refusal),
     /// Nothing to do any more.
     Nothing,
+}
+
+/// A request of a device that registers, with its result.
+#[derive(Debug)]
+pub(crate) struct Served {
+    pub(super) link: LinkId,
+    pub(super) delivery: DeliveryId,
+    pub(super) to: ReplyTo,
+    pub(super) result: Result<Reply, roost_provisioning::Error>,
 }
 
 impl Connection {

@@ -8,6 +8,7 @@ use roost_model::ErrorCode;
 use roost_provisioning::{Applicant, DeviceAddress, Error, RETRY_AFTER_SECONDS, Reply};
 
 use super::attach::address_of;
+use super::done::Served;
 use super::{Connection, Done};
 use crate::backlog::Held;
 use crate::codec::delivery_state::DeliveryState;
@@ -15,7 +16,7 @@ use crate::codec::message::{Body, Message, Properties};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::sasl::SaslCode;
 use crate::codec::{Encode as _, Map, Value};
-use crate::engine::{Attaching, Delivery, DeliveryId, LinkId};
+use crate::engine::{Attaching, Delivery};
 use crate::link::Service;
 use crate::request::{ReplyTo, property};
 use crate::{error, limits, metrics};
@@ -26,15 +27,6 @@ pub(super) enum Registrant {
     /// Its credential is being checked, and these links wait for that.
     Checking(Vec<Attaching>),
     Accepted(Applicant),
-}
-
-/// A request that has been served.
-#[derive(Debug)]
-pub(crate) struct Served {
-    link: LinkId,
-    delivery: DeliveryId,
-    to: ReplyTo,
-    result: Result<Reply, Error>,
 }
 
 impl Connection {

@@ -7,10 +7,11 @@ use roost_model::{
     ErrorCode, Identity, IdentityRecord, Limits, Patch, Precondition, Status, TwinUpdate,
 };
 
+use crate::assignment::Assignment;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::id::Id;
-use crate::registration::{Assignment, Operation, Placed, Registration, Substatus};
+use crate::registration::{Operation, Placed, Registration, Substatus};
 use crate::settings::Settings;
 use crate::store::{Row, Store};
 

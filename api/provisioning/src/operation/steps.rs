@@ -3,8 +3,9 @@
 use roost_model::Status;
 
 use super::identity::{LEAVING, Placement, arriving, copy_of_twin, is_arriving};
+use crate::assignment::Assignment;
 use crate::error::Error;
-use crate::registration::{Assignment, Operation, Placed, Progress, Registration, Step, Substatus};
+use crate::registration::{Operation, Placed, Progress, Registration, Step, Substatus};
 use crate::service::Service;
 use crate::webhook::WebhookCall;
 

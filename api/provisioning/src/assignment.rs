@@ -1,0 +1,14 @@
+//! The identity to which a device is assigned.
+
+use bincode::{Decode, Encode};
+use roost_model::{DeviceId, Generation};
+
+use crate::settings::HubRef;
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Assignment {
+    pub(crate) hub: HubRef,
+    pub(crate) device: DeviceId,
+    /// Tells the identity from one that somebody else has created with the same id.
+    pub(crate) generation: Generation,
+}
