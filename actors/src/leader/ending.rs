@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::{DetachReason, NodeId};
+use roost_model::{DetachReason, ErrorCode, NodeId};
 use roost_partition::{Detach, Detached, EndedSession};
 
 use super::Leadership;
 use crate::ask;
+use crate::node::metrics;
 use crate::wire::error::Refused;
 use crate::wire::session::{CloseReason, CloseSession, CloseSessions, EdgeAnswer};
 
@@ -109,4 +110,20 @@ impl Leadership {
             }
         }
     }
+}
+
+/// Ends sessions in few entries. Returns when their edges have closed them or are unreachable.
+pub(super) async fn revoke_sessions(
+    leadership: &Leadership,
+    sessions: &[EndedSession],
+) -> Result<(), Refused> {
+    for batch in sessions.chunks(BATCH) {
+        let count = leadership.detach_all(batch, DetachReason::Revoked).await?;
+        metrics::sessions_revoked(&leadership.context.hub, count);
+        let identity = &batch[0].identity;
+        tracing::info!(%identity, count, "a session is ended: its credential was revoked");
+        let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
+        leadership.close_sessions(batch.to_vec(), reason).await;
+    }
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Gateways at a leader: identities that one connects, their revocation, and the index of children.
+//! Gateways at a leader: the identities that one connects, and their revocation.
 //!
 //! A gateway and the devices below it live in different partitions. So a session is checked again after its entry, and a
 //! change of a gateway has every leader revalidate its sessions before it is acknowledged: either finds the other.
@@ -8,24 +8,19 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roost_model::identity::EDGE_HUB;
-use roost_model::kv::Key;
 use roost_model::{
     AuthKind, AuthMethod, Authentication, ConnectionEpoch, DeviceId, EdgeScope, ErrorCode,
     GatewayGrant, GatewayProof, Grant, Identity, IdentityRecord, PartitionId, Timestamp,
 };
-use roost_partition::EntryCommand;
 
-use super::registry::identity_view;
-use super::revocation::revoke_sessions;
+use super::ending::revoke_sessions;
 use super::{Leadership, ServeAtLeader};
 use crate::ask;
 use crate::ask::gateway::{Gateways, not_below};
 use crate::node::auth::{self, Proof};
 use crate::wire::credential::Credential;
 use crate::wire::error::{Refused, damaged};
-use crate::wire::gateway::{
-    CountChildren, GatewayView, ListChildren, ReadGateway, RevalidateChildren,
-};
+use crate::wire::gateway::{GatewayView, ReadGateway, RevalidateChildren};
 use crate::wire::request::Answer;
 
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -247,47 +242,5 @@ impl ServeAtLeader for ReadGateway {
             hub: modules.into_iter().find(is_hub),
             sessions,
         }))
-    }
-}
-
-/// Builds the index of children when it is first asked for, and passes the read barrier.
-async fn await_child_index(leadership: &Leadership) -> Result<(), Refused> {
-    while !leadership.reader().has_child_index().map_err(damaged)? {
-        leadership.propose(EntryCommand::IndexChildren).await?;
-    }
-    leadership.barrier().await
-}
-
-impl ServeAtLeader for ListChildren {
-    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        await_child_index(leadership).await?;
-        let views = leadership.read(move |reader| {
-            let (prefix, mut views) = (Key::of_child(&self.scope, None), Vec::new());
-            let after = self
-                .after
-                .map(|child| Key::of_child(&self.scope, Some(&child)).bytes);
-            for entry in reader.entries(&prefix, after.as_deref(), self.most as usize)? {
-                if let Ok(child) =
-                    String::from_utf8_lossy(&entry.key.bytes[prefix.bytes.len()..]).parse()
-                {
-                    views.extend(
-                        reader
-                            .identity(&child)?
-                            .map(|record| identity_view(reader, record)),
-                    );
-                }
-            }
-            Ok(views)
-        });
-        views.await?.into_iter().collect()
-    }
-}
-
-impl ServeAtLeader for CountChildren {
-    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        await_child_index(leadership).await?;
-        leadership
-            .read(move |reader| reader.count_entries(&Key::of_child(&self.0, None)))
-            .await
     }
 }

@@ -1,6 +1,7 @@
 //! The registry at a partition's leader. Reads are here, changes in the children.
 
 mod bulk;
+mod children;
 mod identity;
 mod keys;
 
@@ -96,10 +97,7 @@ impl ServeAtLeader for ReadConnection {
     }
 }
 
-pub(super) fn identity_view(
-    reader: &Reader,
-    record: IdentityRecord,
-) -> Result<IdentityView, Refused> {
+fn identity_view(reader: &Reader, record: IdentityRecord) -> Result<IdentityView, Refused> {
     let connected = reader.session(&record.identity).is_some();
     let waiting = reader.queue_depth(&record.identity).map_err(damaged)?;
     Ok(IdentityView::new(record, connected, waiting))

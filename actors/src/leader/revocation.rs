@@ -14,18 +14,16 @@
 use std::time::Duration;
 
 use roost_cluster::MetaState;
-use roost_model::{AuthScope, Authentication, ErrorCode, Grant, IdentityRecord};
-use roost_partition::{DetachReason, EndedSession, SessionState};
+use roost_model::{AuthScope, Authentication, Grant, IdentityRecord};
+use roost_partition::{EndedSession, SessionState};
 
-use super::ending::BATCH;
+use super::ending::revoke_sessions;
 use super::login::store_retained_limits;
 use super::{Leadership, ServeAtLeader};
-use crate::node::metrics;
 use crate::node::revocation::await_revision;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::request::Answer;
 use crate::wire::revocation::RevalidateSessions;
-use crate::wire::session::CloseReason;
 
 /// The pause after a failed revalidation.
 const RETRY: Duration = Duration::from_secs(1);
@@ -137,20 +135,4 @@ fn has_credential(device: &IdentityRecord, session: &SessionState) -> bool {
         Authentication::CertificateAuthority => matches!(session.grant, Grant::Authority(_)),
         _ => false,
     }
-}
-
-/// Ends sessions in few entries. Returns when their edges have closed them or are unreachable.
-pub(super) async fn revoke_sessions(
-    leadership: &Leadership,
-    sessions: &[EndedSession],
-) -> Result<(), Refused> {
-    for batch in sessions.chunks(BATCH) {
-        let count = leadership.detach_all(batch, DetachReason::Revoked).await?;
-        metrics::sessions_revoked(&leadership.context.hub, count);
-        let identity = &batch[0].identity;
-        tracing::info!(%identity, count, "a session is ended: its credential was revoked");
-        let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
-        leadership.close_sessions(batch.to_vec(), reason).await;
-    }
-    Ok(())
 }

@@ -2,8 +2,10 @@
 //!
 //! Source: IoT Hub developer guide, "Automatic IoT device and module management".
 
+mod applied;
 mod deployment;
 mod layers;
+mod paths;
 #[cfg(test)]
 mod tests;
 
@@ -12,8 +14,9 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 use serde_json::value::RawValue;
 
+pub use self::applied::{AppliedConfiguration, ConfigurationStatus};
 pub use self::deployment::{Deployment, ModulesContent};
-pub use self::layers::{AppliedConfiguration, ConfigurationStatus, Layer, Layering, PathOwner};
+pub use self::layers::{Layer, Layering, PathOwner};
 use super::{Document, DocumentKind, InvalidDocument};
 use crate::limits::{Limits, MAX_CONFIGURATION_METRICS};
 use crate::query::{Lookup, Program, Query, RootField, Source};
@@ -198,7 +201,7 @@ impl DeviceConfiguration {
             ModulesContent::parse(&self.content)?.check(limits)?;
         } else {
             for (path, value) in self.paths()? {
-                layers::set(&mut whole, &path, Some(value));
+                paths::set(&mut whole, &path, Some(value));
             }
         }
         let patch = Patch::new(whole, limits).map_err(|error| unfit(&error))?;

@@ -1,24 +1,32 @@
 //! A rollout whose leaders keep dying.
 
+use std::time::Duration;
+
 use reqwest::Method;
+use roost_chaos::harness::amqp::Peer;
 use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
 use super::{TIMEOUT, twin_job};
-use crate::amqp::gateway::bulk;
+use crate::amqp::gateway::{attach_all, bulk};
 use crate::fixture::OwnHub;
 
 #[tokio::test]
 async fn a_first_wave_of_ten_that_fails_touches_ten_of_a_thousand_under_kills() {
     let mut hub = OwnHub::start("rollout-kills", 204, 3, &[]).await;
+    let host = hub.device("first").await.credential.host.to_string();
     let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));
     bulk(&hub.owner(), &names, "create").await;
+    // A device starts only while it is connected, so they are at the node that stays.
+    let (address, tls) = (hub.node(3).amqp_address(), hub.trust().config());
+    let mut gateway = Peer::open(address, tls, Duration::from_secs(60)).unwrap();
+    attach_all(&mut gateway, &host, &names);
     let (path, mut job) = ("/jobs/v2/waves", twin_job("*", json!({"fw": 2})));
     job["rollout"] = json!({"waves": [10, "100%"], "ratePerMinute": 120, "abort": {"failedPercent": 5},
         "succeedWhen": "properties.reported.fw = 2", "timeoutSeconds": 1});
     hub.call(Method::PUT, path, Some(&job)).await;
 
-    for node in (1..=3).cycle().take(10) {
+    for node in (1..=2).cycle().take(6) {
         hub.kill(node);
         hub.start_again(node);
         hub.until_ready().await;

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use super::layers::{AppliedConfiguration, ConfigurationStatus, set, without_nulls};
+use super::applied::{AppliedConfiguration, ConfigurationStatus};
+use super::paths::{set, without_nulls};
 use super::{Paths, invalid, read_paths};
 use crate::document::InvalidDocument;
 use crate::edge_scope::EDGE_AGENT;

@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
-use bincode::{Decode, Encode};
-
+use super::applied::{AppliedConfiguration, ConfigurationStatus};
 use super::deployment::{Deployment, ModulesContent};
+use super::paths::{set, without_nulls};
 use super::{ContentKind, DeviceConfiguration};
 use crate::query::Program;
 use crate::twin::{Object, ObjectRef, Value};
@@ -28,28 +28,6 @@ pub struct Layering {
     pub deployments: Vec<Deployment>,
     /// The instances of those that were deleted together with their settings.
     removals: Vec<u64>,
-}
-
-/// A configuration that matched a twin when that was last reconciled.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct AppliedConfiguration {
-    pub id: String,
-    pub instance: u64,
-    pub status: ConfigurationStatus,
-    /// The paths that it has set, with dots.
-    pub paths: Vec<String>,
-    /// Whether it sets the twins of the device's modules, and none of its own paths.
-    pub is_deployment: bool,
-}
-
-/// The order of variants is the encoding: append only.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
-pub enum ConfigurationStatus {
-    /// Others win all its paths.
-    Targeted,
-    Applied,
-    /// The twin has no room for it.
-    Refused,
 }
 
 /// The configuration that wins a path, and those that lose it.
@@ -243,37 +221,4 @@ fn has_path(value: &Value, path: &[String]) -> bool {
 fn is_covered(path: &[String], layers: &[&Layer]) -> bool {
     let mut paths = layers.iter().flat_map(|layer| &layer.paths);
     paths.any(|(outer, _)| path.starts_with(outer))
-}
-
-/// Replaces the value at a path. A removal also takes the objects around it that it leaves empty.
-pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
-    let Some((name, rest)) = path.split_first() else {
-        return;
-    };
-    let was_there = object.0.remove(name);
-    let now = match (was_there, value) {
-        (_, value) if rest.is_empty() => value,
-        (Some(Value::Object(mut inner)), value) => {
-            let was_empty = inner.is_empty();
-            set(&mut inner, rest, value);
-            (was_empty || !inner.is_empty()).then_some(Value::Object(inner))
-        }
-        (other, None) => other,
-        (_, value) => {
-            let mut inner = Object::default();
-            set(&mut inner, rest, value);
-            Some(Value::Object(inner))
-        }
-    };
-    object.0.extend(now.map(|value| (name.clone(), value)));
-}
-
-/// In a content, null says that a property is absent.
-pub(super) fn without_nulls(Object(entries): Object) -> Object {
-    let kept = entries.into_iter().filter_map(|(name, value)| match value {
-        Value::Null => None,
-        Value::Object(inner) => Some((name, Value::Object(without_nulls(inner)))),
-        value => Some((name, value)),
-    });
-    Object(kept.collect())
 }
