@@ -14,10 +14,10 @@ import argparse
 import asyncio
 import os
 import re
-from typing import Any
+from typing import Any, cast
 
-import aiocoap
-import aiocoap.resource
+import aiocoap  # type: ignore[import-untyped]
+import aiocoap.resource  # type: ignore[import-untyped]
 import paho.mqtt.client as mqtt
 
 ACKNOWLEDGEMENT_TIMEOUT = 30
@@ -40,7 +40,7 @@ class Gateway(mqtt.Client):
 
     def _handle_pubackcomp(self, cmd: str) -> Any:
         # paho 1.6 parses the reason code of PUBACK, and does not pass it to on_publish.
-        packet = bytes(self._in_packet["packet"])  # type: ignore[arg-type]
+        packet = cast(bytes, self._in_packet["packet"])
         code = packet[2] if len(packet) > 2 else 0
         self.events.call_soon_threadsafe(self.acknowledged, int.from_bytes(packet[:2], "big"), code)
         return super()._handle_pubackcomp(cmd)
@@ -60,7 +60,7 @@ class Gateway(mqtt.Client):
             del self.waiting[packet_id]
 
 
-class Sensors(aiocoap.resource.Resource):
+class Sensors(aiocoap.resource.Resource):  # type: ignore[misc]
     def __init__(self, gateway: Gateway) -> None:
         super().__init__()
         self.gateway = gateway

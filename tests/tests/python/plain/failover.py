@@ -94,10 +94,12 @@ def logins_profiles_and_retained_messages_survive_restart_and_restore(hub):
     hub.profile("own", publish=["own/#"], subscribe=["own/#"])
     hub.client(hub.device("owner", "own")).publish("own/state", "kept", retain=True)
 
-    def check(cluster):
-        device = cluster.client("owner", password=hub.passwords["owner"])
+    def check(user):
+        device = hub.client(user, password=hub.passwords["owner"])
         device.subscribe("own/#")
         device.expect("own/state", "kept", retain=True)
+        device.publish("own/live", "new")
+        device.expect("own/live", "new")
 
     for node in range(3):
         hub.kill(node)
@@ -105,7 +107,12 @@ def logins_profiles_and_retained_messages_survive_restart_and_restore(hub):
         hub.start(node)
     for node in range(3):
         hub.await_ready(node)
-    check(hub)
+    check("owner")
+    backup = hub.folder / "hub.backup"
+    hub.run("backup", backup, "--no-events")
+    hub.run("cluster", "key")
+    hub.run("restore", backup, "--cluster", "--name", "restored.local")
+    check("owner@restored.local")
 
 
 if __name__ == "__main__":

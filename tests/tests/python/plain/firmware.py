@@ -113,7 +113,8 @@ def mosquittos_own_clients_share_a_login(hub):
     user = hub.device("tools", "backend")
     for version in ["mqttv311", "mqttv5"]:
         topic = f"tools/{version}"
-        subprocess.run(hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-r", "-q", "2", "-m", "0"), check=True)
+        first = hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-r", "-q", "2", "-m", "0")
+        subprocess.run(first, check=True)
         reader = hub.tool("mosquitto_sub", user, "-V", version, "-t", topic, "-C", "3001", "-W", str(TIMEOUT), node=1)
         with background(reader, stdout=subprocess.PIPE, text=True) as subscriber:
             equal(subscriber.stdout.readline(), "0\n")

@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import getpass
-import hashlib
 import hmac
 import json
 import os
@@ -97,7 +96,7 @@ class Hub:
     def rest(self, method, path, body=None, node=0, status=200, headers=None):
         parts = dict(part.split("=", 1) for part in self.owner.split(";"))
         resource, expiry = urllib.parse.quote_plus(parts["HostName"]), int(time.time()) + 3600
-        digest = hmac.digest(base64.b64decode(parts["SharedAccessKey"]), f"{resource}\n{expiry}".encode(), hashlib.sha256)
+        digest = hmac.digest(base64.b64decode(parts["SharedAccessKey"]), f"{resource}\n{expiry}".encode(), "sha256")
         signature = urllib.parse.quote_plus(base64.b64encode(digest))
         token = f"SharedAccessSignature sr={resource}&sig={signature}&se={expiry}&skn=iothubowner"
         request = urllib.request.Request(
@@ -106,8 +105,9 @@ class Hub:
             {"Authorization": token, "Content-Type": "application/json", **(headers or {})},
             method=method,
         )
+        trust = ssl.create_default_context(cafile=self.ca)
         try:
-            answer = urllib.request.urlopen(request, context=ssl.create_default_context(cafile=self.ca), timeout=TIMEOUT)
+            answer = urllib.request.urlopen(request, context=trust, timeout=TIMEOUT)
         except urllib.error.HTTPError as error:
             answer = error
         text = answer.read().decode()

@@ -1,6 +1,7 @@
 """Logins, profiles and retained messages from the command line; certificates; a second hub."""
 
 import json
+import os
 import subprocess
 import sys
 
@@ -80,7 +81,8 @@ def an_sdks_telemetry_has_a_topic_that_it_cannot_choose(hub):
     hub.run("device", "create", "sdk")
     script = """import sys
 from azure.iot.device import IoTHubDeviceClient, Message
-client = IoTHubDeviceClient.create_from_connection_string(sys.argv[1], server_verification_cert=open(sys.argv[2]).read())
+ca = open(sys.argv[2]).read()
+client = IoTHubDeviceClient.create_from_connection_string(sys.argv[1], server_verification_cert=ca)
 message = Message("hello")
 message.custom_properties["mqtt-topic"] = "forged"
 client.send_message(message)
@@ -89,6 +91,24 @@ client.shutdown()
     own = hub.run("device", "connection-string", "sdk").strip()
     subprocess.run([sys.executable, "-c", script, own, hub.ca], check=True, timeout=120)
     app.expect("devices/sdk/messages/events", "hello")
+
+
+def the_service_sdk_sends_commands_over_amqp(hub):
+    device = hub.client(hub.device("commanded", "device"))
+    device.subscribe("commanded/#")
+    script = """import sys
+from azure.iot.hub import IoTHubRegistryManager
+manager = IoTHubRegistryManager.from_connection_string(sys.argv[1])
+for topic in ["other/set", "commanded/set"]:
+    try:
+        manager.send_c2d_message("commanded", topic, {"mqtt-topic": topic})
+    except Exception:
+        print("refused", topic)
+"""
+    environment = {**os.environ, "SSL_CERT_FILE": hub.ca, "REQUESTS_CA_BUNDLE": hub.ca}
+    told = subprocess.check_output([sys.executable, "-c", script, hub.owner], env=environment, text=True, timeout=120)
+    equal(told, "refused other/set\n")
+    device.expect("commanded/set", "commanded/set")
 
 
 def a_renewed_certificate_can_keep_its_key(hub):
@@ -124,6 +144,7 @@ STORIES = [
     a_certificates_common_name_is_the_device,
     the_command_line_tests_profiles_and_manages_retained_messages,
     an_sdks_telemetry_has_a_topic_that_it_cannot_choose,
+    the_service_sdk_sends_commands_over_amqp,
     a_renewed_certificate_can_keep_its_key,
 ]
 IN_TURN = [no_topic_reaches_another_hub]

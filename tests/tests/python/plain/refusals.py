@@ -16,12 +16,16 @@ def string(text):
 class Raw:
     def __init__(self, hub, user, version, keep_alive=600):
         self.no_properties = b"\0" if version == 5 else b""
-        plain = socket.create_connection((hub.nodes[0], 8883), TIMEOUT)
-        self.socket = ssl.create_default_context(cafile=hub.ca).wrap_socket(plain, server_hostname=hub.nodes[0])
+        self.socket = self.open(hub)
         self.reader = self.socket.makefile("rb")
         head = string("MQTT") + bytes([5 if version == 5 else 4, 0xC2]) + keep_alive.to_bytes(2, "big")
         self.send(0x10, head + self.no_properties + string("raw") + string(user) + string(hub.passwords[user]))
         equal(self.read()[1][1], 0)
+
+    @staticmethod
+    def open(hub):
+        plain = socket.create_connection((hub.nodes[0], 8883), TIMEOUT)
+        return ssl.create_default_context(cafile=hub.ca).wrap_socket(plain, server_hostname=hub.nodes[0])
 
     def send(self, first, body=b""):
         length, left = b"", len(body)
@@ -75,6 +79,9 @@ def a_connect_is_refused_with_its_code(hub):
         hub.client("refused-off", version=version, connack=denied)
         hub.client("refused-bare", version=version, connack=denied)
         hub.client(name, version=version, will=("other/will", "x"), connack=denied)
+    nameless = Raw.open(hub)
+    nameless.sendall(b"\x10\x0f" + string("MQTT") + b"\4\x80\0\0" + string("") + string("x"))
+    equal(nameless.recv(4), b"\x20\2\0\2")
     hub.trouble(name, "other/will", "the will is refused")
 
 
