@@ -196,12 +196,17 @@ async fn cold_start(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> 
 
 async fn rolling_restart(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     for node in stage.cluster.nodes() {
+        let id = stage.cluster.id(node).to_string();
+        stage
+            .cluster
+            .command(&["cluster", "status", "--may-stop", &id, "--wait", "2min"])
+            .await?;
         announce(stage, Affected::Node(node)).await?;
         stage.cluster.signal(node, Signal::TERM)?;
         let stopped = Instant::now();
         stage.cluster.start(node).await?;
         stage.cluster.until_ready(node).await?;
-        let event = format!("node {} was told to stop", stage.cluster.id(node));
+        let event = format!("node {id} was told to stop");
         check_return(stage, &event, stopped, goals).await?;
     }
     Ok(())

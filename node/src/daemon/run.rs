@@ -18,6 +18,7 @@ mod metrics;
 mod probes;
 mod restore;
 
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -53,8 +54,9 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         .without_hang_up();
     // All keys will be in the node's files, and the folder may have been made by somebody else.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
-    let instance = Instance::claim(&config.storage.dir).await?;
-    let _files_instance = claim_files(&config).await?;
+    // The locks last until the process exits: it holds its ports and databases for a moment after this has returned.
+    let instance = ManuallyDrop::new(Instance::claim(&config.storage.dir).await?);
+    let _files_instance = ManuallyDrop::new(claim_files(&config).await?);
     let files = FileLimit::raise();
     let recorder = telemetry::start_metrics()?;
     metrics::describe();
