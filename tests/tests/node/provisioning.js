@@ -5,6 +5,7 @@ const assert = require('node:assert');
 const { execFileSync } = require('node:child_process');
 const crypto = require('node:crypto');
 const fs = require('node:fs');
+const { inspect, promisify } = require('node:util');
 const { Client, Message } = require('azure-iot-device');
 const hubTransport = require('azure-iot-device-amqp');
 const { ProvisioningDeviceClient } = require('azure-iot-provisioning-device');
@@ -61,14 +62,16 @@ async function story(given, place, service, groupKey, Transport, number) {
     boot(given, place, Transport, issued, x509(given, issued)),
   ]);
   const stranger = `${given.name}-stranger-${number}`;
-  const isUnauthorized = (error) => error.name === 'UnauthorizedError' || assert.fail(`${Transport.name}: ${error.stack}`);
+  // The SDK passes CONNACK 5 and a refused link on as they are, and reports a failed SASL as a missing connection.
+  const refusals = [5, 'amqp:unauthorized-access', 'UnauthorizedError', 'NotConnectedError'];
+  const isUnauthorized = (error) => [error.code, error.condition, error.name].some((one) => refusals.includes(one)) || assert.fail(inspect(error));
   await assert.rejects(register(place, Transport, single, derive(groupKey, single)), isUnauthorized);
   await assert.rejects(register(place, Transport, stranger, x509(given, stranger)), isUnauthorized);
 }
 
 async function all(query) {
   const items = [];
-  while (query.hasMoreResults) items.push(...(await query.next(query.continuationToken)).result);
+  while (query.hasMoreResults) items.push(...(await query.next(query.continuationToken)).responseBody);
   return items;
 }
 
@@ -81,9 +84,11 @@ async function manage(service, name) {
   const mine = (await all(service.createIndividualEnrollmentQuery({ query: '*' }, 4))).filter((one) => one.registrationId.startsWith(name));
   assert.strictEqual(mine.length, 2 * TRANSPORTS.length);
   const disabled = mine.map((one) => ({ ...one, provisioningStatus: 'disabled' }));
+  // The SDK's own promise for this call never settles.
+  const bulk = promisify(service.runBulkEnrollmentOperation.bind(service));
   const change = { mode: 'updateIfMatchETag', enrollments: disabled };
-  assert.deepStrictEqual((await service.runBulkEnrollmentOperation(change)).responseBody, { isSuccessful: true, errors: [] });
-  const stale = (await service.runBulkEnrollmentOperation(change)).responseBody.errors;
+  assert.deepStrictEqual(await bulk(change), { isSuccessful: true, errors: [] });
+  const stale = (await bulk(change)).errors;
   assert.deepStrictEqual(stale.map((error) => error.errorCode), mine.map(() => 412001));
   await service.deleteIndividualEnrollment((await service.getIndividualEnrollment(mine[0].registrationId)).responseBody);
 

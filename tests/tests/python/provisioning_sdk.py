@@ -76,7 +76,7 @@ def manage(service, name):
     assert service.enrollment.run_bulk_operation({"mode": "create", "enrollments": many})["isSuccessful"]
     again = service.enrollment.run_bulk_operation({"mode": "create", "enrollments": many[:1]})
     assert [error["registrationId"] for error in again["errors"]] == [f"{name}-bulk-0"], again
-    listed = [one["registrationId"] for one in service.enrollment.query({"query": "SELECT *"}, max_item_count=3)]
+    listed = [one["registrationId"] for one in service.enrollment.query({"query": "SELECT *"}, top=3)]
     assert sorted(one for one in listed if one.startswith(f"{name}-bulk")) == [one["registrationId"] for one in many]
     assert service.enrollment.run_bulk_operation({"mode": "delete", "enrollments": many})["isSuccessful"]
 
