@@ -52,7 +52,9 @@ class Hub:
         return requests.request(method, f"https://{self.via}{path}", json=body, headers=headers, timeout=TIMEOUT)
 
     def call(self, method, path, body=None, **headers):
-        answer = until(path, lambda: (one := self.request(method, path, body, **headers)).status_code != 503 and [one])[0]
+        answer = until(path, lambda: (one := self.request(method, path, body, **headers)).status_code != 503 and [one])[
+            0
+        ]
         assert answer.ok, (method, path, answer.status_code, answer.text)
         return answer.json() if answer.content else None
 

@@ -57,12 +57,16 @@ class Story:
 
     def local(self, *arguments):
         environment = {"ROOST_DATA": str(self.folder)}
-        done = subprocess.run([self.binary, *arguments], cwd=self.folder, env=environment, capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [self.binary, *arguments], cwd=self.folder, env=environment, capture_output=True, text=True, check=False
+        )
         assert done.returncode == 0, done
         return done.stdout.strip()
 
     def hub(self, name):
-        return Hub(self.local("policy", "recover", "--config", "node-1.toml", "--hub", name), self.first.via, self.binary)
+        return Hub(
+            self.local("policy", "recover", "--config", "node-1.toml", "--hub", name), self.first.via, self.binary
+        )
 
     def group(self, name, *options):
         created = json.loads(self.first.roost("enrollment", "create", name, "--group", "--json", *options))
@@ -79,15 +83,23 @@ class Story:
     def links(self):
         assert self.north.refusal("PATCH", "/admin/provisioning", {"idScope": SCOPE.lower()})[0] == 409000
         reader = self.north.call("GET", "/admin/policies/registryRead")["primaryKey"]
-        for text in [self.first.connection_string, f"HostName=north.test;SharedAccessKeyName=registryRead;SharedAccessKey={reader}"]:
-            assert self.first.refusal("PUT", "/admin/provisioning/links/north.test", {"connectionString": text})[0] == 400004
+        for text in [
+            self.first.connection_string,
+            f"HostName=north.test;SharedAccessKeyName=registryRead;SharedAccessKey={reader}",
+        ]:
+            assert (
+                self.first.refusal("PUT", "/admin/provisioning/links/north.test", {"connectionString": text})[0]
+                == 400004
+            )
         self.link()
         member = self.group("spread")
         devices = [member(f"spread-{number}") for number in range(12)]
         states = [device.register() for device in devices]
         assert {state["assignedHub"] for state in states} == {self.home, "north.test"}, states
         for device, state in zip(devices, states, strict=True):
-            assert self.status(device) == (["enabled", None] if state["assignedHub"] == self.home else [None, "enabled"])
+            assert self.status(device) == (
+                ["enabled", None] if state["assignedHub"] == self.home else [None, "enabled"]
+            )
             assert device.register() == state, "a device that registers at every boot writes nothing"
 
     def link(self):
@@ -102,9 +114,20 @@ class Story:
         state = device.register(payload={"model": "P7"})
         assert (state["substatus"], state["payload"]) == ("initialAssignment", {"site": 7}), state
         path, request = self.webhook.calls[-1]
-        assert path == "/allocate?code=secret" and "secret" not in json.dumps(request) and "primaryKey" not in json.dumps(request)
-        assert request["deviceRuntimeContext"] == {"registrationId": "pump", "symmetricKey": {}, "payload": {"model": "P7"}}
-        assert request["linkedHubs"] == [self.home, "north.test"] and request["enrollmentGroup"]["enrollmentGroupId"] == "hooked"
+        assert (
+            path == "/allocate?code=secret"
+            and "secret" not in json.dumps(request)
+            and "primaryKey" not in json.dumps(request)
+        )
+        assert request["deviceRuntimeContext"] == {
+            "registrationId": "pump",
+            "symmetricKey": {},
+            "payload": {"model": "P7"},
+        }
+        assert (
+            request["linkedHubs"] == [self.home, "north.test"]
+            and request["enrollmentGroup"]["enrollmentGroupId"] == "hooked"
+        )
 
         module = self.first.call("PUT", "/devices/pump/modules/filter", {"deviceId": "pump", "moduleId": "filter"})
         self.first.call("PATCH", "/twins/pump/modules/filter", {"properties": {"desired": {"level": 3}}})
@@ -113,15 +136,27 @@ class Story:
         assert device.register()["substatus"] == "deviceDataMigrated"
         assert self.webhook.calls[-1][1]["deviceRuntimeContext"]["currentIotHubHostName"] == self.home
         after = self.north.call("GET", "/twins/pump")
-        assert (after["tags"], after["properties"]["desired"]) == ({"from": "webhook"}, before["properties"]["desired"]), after
+        assert (after["tags"], after["properties"]["desired"]) == (
+            {"from": "webhook"},
+            before["properties"]["desired"],
+        ), after
         assert self.north.call("GET", "/devices/pump/modules/filter")["authentication"] == module["authentication"]
         assert self.north.call("GET", "/twins/pump/modules/filter")["properties"]["desired"]["level"] == 3
         assert self.status(device) == [None, "enabled"]
 
-        for answer in [500, {"iotHubHostName": "elsewhere.test"}, {}, {"iotHubHostName": self.home, "payload": "x" * 200_000}]:
+        for answer in [
+            500,
+            {"iotHubHostName": "elsewhere.test"},
+            {},
+            {"iotHubHostName": self.home, "payload": "x" * 200_000},
+        ]:
             self.webhook.answer = lambda _, answer=answer: answer
             state = device.register()
-            assert (state["status"], state["errorCode"], state["errorMessage"]) == ("failed", 400207, "the allocation webhook failed")
+            assert (state["status"], state["errorCode"], state["errorMessage"]) == (
+                "failed",
+                400207,
+                "the allocation webhook failed",
+            )
         assert "more than" in self.first.call("GET", "/registrations/pump")["errorMessage"]
 
         # A move that fails gives the old identity back.
@@ -131,8 +166,13 @@ class Story:
         self.first.roost("provisioning", "set", "--overwrite")
         assert device.register()["status"] == "assigned" and self.status(device) == ["enabled", None]
 
-        for policy, hub, substatus in [("reset", "north.test", "deviceDataReset"), ("never", self.home, "initialAssignment")]:
-            device = self.group(policy, "--hubs", self.home, "--reprovision", policy, "--twin", '{"tags":{"a":1}}')(f"{policy}-1")
+        for policy, hub, substatus in [
+            ("reset", "north.test", "deviceDataReset"),
+            ("never", self.home, "initialAssignment"),
+        ]:
+            device = self.group(policy, "--hubs", self.home, "--reprovision", policy, "--twin", '{"tags":{"a":1}}')(
+                f"{policy}-1"
+            )
             device.register()
             self.first.call("PATCH", f"/twins/{device.name}", {"tags": {"a": 2}})
             path = f"/enrollmentGroups/{policy}"
@@ -155,9 +195,13 @@ class Story:
 
     def confined_webhook(self):
         """A further hub's webhook may not be on the loopback, at the node that has the default networks again."""
-        created = self.north.call("PUT", "/enrollments/local", {"customAllocationDefinition": {"webhookUrl": self.webhook.url}})
+        created = self.north.call(
+            "PUT", "/enrollments/local", {"customAllocationDefinition": {"webhookUrl": self.webhook.url}}
+        )
         scope, calls = self.north.call("GET", "/admin/provisioning")["idScope"], len(self.webhook.calls)
-        state = Device(self.nodes[3]["address"], scope, "local", created["attestation"]["symmetricKey"]["primaryKey"]).register()
+        state = Device(
+            self.nodes[3]["address"], scope, "local", created["attestation"]["symmetricKey"]["primaryKey"]
+        ).register()
         assert (state["errorCode"], len(self.webhook.calls)) == (400207, calls), state
 
     def kill_during_moves(self, node, target, is_polled):
@@ -181,7 +225,10 @@ class Story:
         for device, operation in zip(devices, operations, strict=True):
             device.host = survivor
             if not is_polled:
-                until("the leader", lambda name=device.name: self.first.call("GET", f"/registrations/{name}")["status"] != "assigning")
+                until(
+                    "the leader",
+                    lambda name=device.name: self.first.call("GET", f"/registrations/{name}")["status"] != "assigning",
+                )
             state = device.finish(operation)
             assert (state["assignedHub"], state["substatus"]) == (target, "deviceDataMigrated"), state
             assert self.status(device) == ([None, "enabled"] if target == "north.test" else ["enabled", None])
@@ -190,7 +237,9 @@ class Story:
         config = self.folder / f"node-{node}.toml"
         config.write_text(re.sub(r"denied_networks = \[.*?\]", "", config.read_text(), flags=re.S))
         command = [self.binary, "node", "--config", f"node-{node}.toml"]
-        self.restarted.append(subprocess.Popen(command, cwd=self.folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+        self.restarted.append(
+            subprocess.Popen(command, cwd=self.folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        )
         self.local("cluster", "status", "--wait", "90s")
 
     def kills(self):

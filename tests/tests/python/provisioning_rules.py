@@ -23,7 +23,9 @@ def connect(device):
     """Gives an MQTT client that has not subscribed, and a queue that begins with the code of its CONNACK."""
     client, heard = mqtt.Client(device.name), queue.Queue()
     client.tls_set(os.environ["REQUESTS_CA_BUNDLE"], device.certificate)
-    client.username_pw_set(f"{device.scope}/registrations/{device.name}/api-version=2019-03-31", device.key and device.token())
+    client.username_pw_set(
+        f"{device.scope}/registrations/{device.name}/api-version=2019-03-31", device.key and device.token()
+    )
     client.on_connect = lambda _client, _data, _flags, code: heard.put(code)
     client.on_publish = lambda *_: heard.put("PUBACK")
     client.on_message = lambda _client, _data, message: heard.put((message.topic, message.qos, message.payload))
@@ -39,7 +41,9 @@ class Story:
         self.scope = self.hub.call("GET", "/admin/provisioning")["idScope"]
 
     def device(self, suffix, key=None, pem=None):
-        return Device(self.hub.name, self.scope, f"{self.name}-{suffix}", key, pem and f"{self.folder}/{self.name}-{pem}.pem")
+        return Device(
+            self.hub.name, self.scope, f"{self.name}-{suffix}", key, pem and f"{self.folder}/{self.name}-{pem}.pem"
+        )
 
     def enroll(self, suffix, **fields):
         self.hub.call("PUT", f"/enrollments/{self.name}-{suffix}", {"attestation": with_key(KEY), **fields})
@@ -52,7 +56,13 @@ class Story:
         expired.seconds, elsewhere.scope = -5, "0ne00000000"
         with_token_of_another = self.device("known", KEY)
         with_token_of_another.token = lambda: token(f"{self.scope}/registrations/other", KEY)
-        strangers = [self.device("known", OTHER_KEY), self.device("unknown", KEY), self.device("known"), expired, elsewhere]
+        strangers = [
+            self.device("known", OTHER_KEY),
+            self.device("unknown", KEY),
+            self.device("known"),
+            expired,
+            elsewhere,
+        ]
         strangers += [with_token_of_another, self.device("root-1", pem="root-0"), self.device("known", pem="root-0")]
         strangers += [self.device("stranger-0", pem="stranger-0"), self.device("expired-0", pem="expired-0")]
         for stranger in strangers:
@@ -64,7 +74,12 @@ class Story:
             assert heard.get(timeout=TIMEOUT) == 5, vars(stranger)
             client.disconnect()
             assert self.hub.find(f"/registrations/{stranger.name}") is None
-        for body, field in [({"tpm": {}}, "tpm"), ({"csr": "AA=="}, "csr"), ({"registrationId": "x"}, "registrationId"), (5, "body")]:
+        for body, field in [
+            ({"tpm": {}}, "tpm"),
+            ({"csr": "AA=="}, "csr"),
+            ({"registrationId": "x"}, "registrationId"),
+            (5, "body"),
+        ]:
             error = known.request("PUT", "/register", json=body).json()
             assert error["errorCode"] == 400004 and f"invalid {field}" in error["message"], error
         assert known.request("POST", "").json()["errorCode"] == 404201
@@ -75,7 +90,10 @@ class Story:
             ({"registrationId": "other"}, "invalid registrationId"),
             ({"attestation": {"type": "tpm"}}, "tpm is not supported"),
             ({"attestation": with_key("c2hvcnQ=")}, "attestation.symmetricKey.primaryKey"),
-            ({"attestation": {"x509": {"clientCertificates": {"primary": {"certificate": "no"}}}}}, "primary.certificate"),
+            (
+                {"attestation": {"x509": {"clientCertificates": {"primary": {"certificate": "no"}}}}},
+                "primary.certificate",
+            ),
             ({"attestation": {"x509": {"clientCertificates": {"primary": {"certificate": own}}}}}, "common name"),
             ({"initialTwin": {"tags": {"a.b": 1}}}, "initialTwin.tags"),
             ({"iotHubs": ["elsewhere.example"]}, "invalid iotHubs"),
@@ -92,7 +110,9 @@ class Story:
 
     def rights(self):
         policy = self.hub.call("GET", "/admin/policies/registryReadWrite")
-        writer = Hub(f"HostName={self.hub.name};SharedAccessKeyName=registryReadWrite;SharedAccessKey={policy['primaryKey']}")
+        writer = Hub(
+            f"HostName={self.hub.name};SharedAccessKeyName=registryReadWrite;SharedAccessKey={policy['primaryKey']}"
+        )
         path, webhook = f"/enrollments/{self.name}-rights", {"webhookUrl": "https://allocate.invalid/a?code=secret"}
         for fields in [{"initialTwin": {"tags": {"a": 1}}}, {"customAllocationDefinition": webhook}]:
             assert writer.refusal("PUT", path, fields)[0] == 401002
@@ -129,15 +149,26 @@ class Story:
 
         for suffix, key, outcome in [("adopted", KEY, ("assigned", None)), ("foreign", OTHER_KEY, ("failed", 409000))]:
             authentication = {"type": "sas", "symmetricKey": with_key(key)["symmetricKey"]}
-            self.hub.call("PUT", f"/devices/{self.name}-{suffix}", {"deviceId": f"{self.name}-{suffix}", "authentication": authentication})
+            self.hub.call(
+                "PUT",
+                f"/devices/{self.name}-{suffix}",
+                {"deviceId": f"{self.name}-{suffix}", "authentication": authentication},
+            )
             state = self.enroll(suffix).register()
             assert (state["status"], state.get("errorCode")) == outcome, state
-        assert self.hub.call("GET", f"/devices/{self.name}-foreign")["authentication"]["symmetricKey"]["primaryKey"] == OTHER_KEY
+        assert (
+            self.hub.call("GET", f"/devices/{self.name}-foreign")["authentication"]["symmetricKey"]["primaryKey"]
+            == OTHER_KEY
+        )
 
     def nearest_certificate(self):
         intermediate = pathlib.Path(self.folder, "intermediate.pem")
-        intermediate.write_text(certificates(f"{self.folder}/{self.name}-line-0.pem")[1].replace("\n", "\r\n"), "utf-16")
-        self.hub.roost("enrollment", "create", f"{self.name}-line", "--group", "--certificate", str(intermediate), "--edge")
+        intermediate.write_text(
+            certificates(f"{self.folder}/{self.name}-line-0.pem")[1].replace("\n", "\r\n"), "utf-16"
+        )
+        self.hub.roost(
+            "enrollment", "create", f"{self.name}-line", "--group", "--certificate", str(intermediate), "--edge"
+        )
         self.hub.roost("enrollment", "disable", f"{self.name}-line")
         assert self.device("line-0", pem="line-0").register()["status"] == "disabled"
         assert self.hub.find(f"/registrations/{self.name}-line-0") is None
@@ -156,7 +187,11 @@ class Story:
         assert heard.get(timeout=TIMEOUT) == "PUBACK"
         topic, qos, body = heard.get(timeout=TIMEOUT)
         assert (topic, qos) == ("$dps/registrations/res/202/?$rid=1&retry-after=1", 1)
-        client.publish(f"$dps/registrations/GET/iotdps-get-operationstatus/?$rid=2&operationId={json.loads(body)['operationId']}", " ", 1)
+        client.publish(
+            f"$dps/registrations/GET/iotdps-get-operationstatus/?$rid=2&operationId={json.loads(body)['operationId']}",
+            " ",
+            1,
+        )
         assert heard.get(timeout=TIMEOUT) == "PUBACK"
         topic, _, body = heard.get(timeout=TIMEOUT)
         assert topic == "$dps/registrations/res/200/?$rid=2" and b'"status":"assigned"' in body, (topic, body)
@@ -166,10 +201,15 @@ class Story:
 
     def commands(self):
         group = f"{self.name}-factory"
-        assert self.scope in self.hub.roost("enrollment", "create", group, "--group", "--primary-key", KEY, "--twin", '{"tags":{"a":1}}')
+        assert self.scope in self.hub.roost(
+            "enrollment", "create", group, "--group", "--primary-key", KEY, "--twin", '{"tags":{"a":1}}'
+        )
         assert "exists already" in self.hub.run("enrollment", "create", group, "--group").stderr
         assert "unknown field `tag`" in self.hub.run("enrollment", "create", "x", "--twin", '{"tag":{}}').stderr
-        assert self.hub.roost("enrollment", "derive-key", group, "Pump-7") == "NnBtXQ12qzhj2xeeTdWqgcgci58pcChEjJ+u34X8wzg="
+        assert (
+            self.hub.roost("enrollment", "derive-key", group, "Pump-7")
+            == "NnBtXQ12qzhj2xeeTdWqgcgci58pcChEjJ+u34X8wzg="
+        )
         device = self.device("Made", sign(KEY, f"{self.name}-Made"))
         assert device.register()["deviceId"] == device.name
         assert json.loads(self.hub.roost("registration", "show", device.name.lower()))["enrollmentGroupId"] == group
@@ -177,9 +217,13 @@ class Story:
 
         exported = [line for line in self.hub.roost("enrollment", "export").splitlines() if f'Id":"{self.name}' in line]
         for line in exported:
-            self.hub.roost("enrollment", "delete", json.loads(line).get("registrationId") or json.loads(line)["enrollmentGroupId"])
+            self.hub.roost(
+                "enrollment", "delete", json.loads(line).get("registrationId") or json.loads(line)["enrollmentGroupId"]
+            )
         assert device.request("POST", "").status_code == 401
-        done = self.hub.run("enrollment", "import", "-", text="\ufeff" + "\r\n".join([*exported, '{"registrationId":"a b"}']))
+        done = self.hub.run(
+            "enrollment", "import", "-", text="\ufeff" + "\r\n".join([*exported, '{"registrationId":"a b"}'])
+        )
         assert done.returncode != 0 and f"line {len(exported) + 1}: a b: invalid registrationId" in done.stderr, done
         assert f"imported {len(exported)} enrollments" in done.stdout, done
         assert device.register()["status"] == self.device("line-0", pem="line-0").register()["status"] == "assigned"

@@ -47,9 +47,13 @@ def boot(hub, scope, name, websockets, key=None, pem=None):
 def enroll(service, name, folder):
     """Gives the arguments of each device that may boot."""
     keys = {"enrollmentGroupId": f"{name}-keys", "attestation": {"type": "symmetricKey"}, "initialTwin": TWIN}
-    group_key = service.enrollment_group.create_or_update(f"{name}-keys", keys)["attestation"]["symmetricKey"]["primaryKey"]
+    group_key = service.enrollment_group.create_or_update(f"{name}-keys", keys)["attestation"]["symmetricKey"][
+        "primaryKey"
+    ]
     by_ca = {"type": "x509", "x509": {"caReferences": {"primary": name}}}
-    service.enrollment_group.create_or_update(name, {"enrollmentGroupId": name, "attestation": by_ca, "initialTwin": TWIN})
+    service.enrollment_group.create_or_update(
+        name, {"enrollmentGroupId": name, "attestation": by_ca, "initialTwin": TWIN}
+    )
     for number, websockets in enumerate([False, True]):
         single = f"{name}-Key-{number}"
         enrollment = {"registrationId": single, "attestation": {"type": "symmetricKey"}, "initialTwin": TWIN}
