@@ -11,6 +11,10 @@ use crate::headers::peer;
 use crate::respond::Answer;
 use crate::router::Match;
 
+/// Marks a request that is recorded only if it fails, such as a refresh of the dashboard.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Routine;
+
 /// A request that is being served.
 pub(crate) struct Running {
     request: HttpRequest,
@@ -44,6 +48,9 @@ impl Running {
         let Some(edge) = extensions.get::<Edge>() else {
             return;
         };
+        if answer.is_ok() && extensions.contains::<Routine>() {
+            return;
+        }
         let error = answer.as_ref().err();
         let status = match answer {
             Ok(response) => response.status(),
