@@ -34,7 +34,8 @@ async function until(what, check) {
 class Hub {
   static async start(binary, folder, host) {
     const hub = Object.assign(new Hub(), { binary, folder, host, printed: "", clients: [], children: [] });
-    const words = ["dev", "--fresh", "--data", folder, "--first-address", host, "--key", KEY, "--until-stdin-closes"];
+    const words = ["dev", "--fresh", "--data", folder, "--first-address", host, "--key", KEY, "--plaintext"];
+    words.push("--until-stdin-closes");
     hub.dev = spawn(binary, words, { stdio: ["pipe", "pipe", "inherit"] });
     hub.dev.stdout.on("data", (text) => {
       hub.printed += text;

@@ -8,6 +8,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
+const mqtt = require("mqtt");
 const { audit, launch, openTab } = require("./browser");
 const { Hub, KEY, token, until } = require("./hub");
 
@@ -247,10 +248,20 @@ story("a device and an enrollment are disabled, and keep their keys", async () =
   );
 });
 
-story("a plain MQTT device's profile, consumer lag and a rate limit are shown", async () => {
-  await hub.roost("device", "create", "plug-1", "--profile", "tasmota");
+story("a plain MQTT device's profile and trouble, consumer lag and a rate limit are shown", async () => {
+  const passwordFile = path.join(folder, "password");
+  fs.writeFileSync(passwordFile, "the right password");
+  await hub.roost("device", "create", "plug-1", "--profile", "tasmota", "--password", `@${passwordFile}`);
+  const connect = (password) =>
+    mqtt.connectAsync(`mqtt://${HOST}:1883`, { username: "plug-1", password, reconnectPeriod: 0 });
+  await assert.rejects(connect("a wrong password"));
+  const plug = await connect("the right password");
+  hub.clients.push(plug);
+  await plug.publishAsync("tele/plug-1/SENSOR", '{"ENERGY":{"Power":42}}', { qos: 1 });
   await tab.go("devices/plug-1");
   await tab.sees("tasmota");
+  await tab.sees("Connection refused");
+  await tab.sees("tele/plug-1/SENSOR ENERGY.Power");
   await hub.call("PATCH", "/admin/hub", { throttle: { telemetry_per_second: 1234 } });
   await hub.call("PUT", "/messages/events/consumerGroups/billing");
   await tab.go("load");

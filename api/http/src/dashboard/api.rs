@@ -2,8 +2,8 @@
 
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
-use actix_web::http::Uri;
 use actix_web::http::header::{self, HeaderValue};
+use actix_web::http::{Method, Uri};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage as _, HttpRequest};
 use roost_model::Permissions;
@@ -12,6 +12,7 @@ use super::session::{self, Scope, Session};
 use super::{Dashboard, browser, keys};
 use crate::audit::{self, Record};
 use crate::error::{ApiError, Code};
+use crate::feed::Routine;
 use crate::observe::RouteLabel;
 use crate::route::{Access, Route};
 use crate::router;
@@ -154,6 +155,10 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
         let text = "the dashboard does not offer this operation: use the hub's HTTPS port";
         ApiError::new(Code::NOT_FOUND, text)
     })?;
+    // An open page repeats its reads, which would crowd everything else out of the feed.
+    if route.method == Method::GET || route.template == "/devices/query" {
+        request.extensions_mut().insert(Routine);
+    }
     let operator = match route.access {
         Access::Operator => Session::of(dashboard, request, Scope::Cluster).filter(Result::is_ok),
         _ => None,

@@ -1,5 +1,5 @@
 // The problems that the first screen names, the worst first.
-import type { ClusterStatus, EndpointHealth, Overview } from "../schemas";
+import type { ClusterStatus, EndpointHealth, NodeOverview, Overview, PartitionOverview } from "../schemas";
 import { count, duration, plural, sum } from "./format";
 import { capitalize } from "./http";
 
@@ -14,26 +14,40 @@ export interface Problem {
 /** A consumer group is a problem when its oldest unread event is older than this. */
 export const LAG_WARNING_SECONDS = 300;
 
+/** A node of an older release reports no numbers, but it serves. */
+export const isUp = (node: Partial<NodeOverview>): boolean => Boolean(node.answers || node.isOlder);
+
+function hasQuorum({ replicas }: PartitionOverview, nodes: NodeOverview[]): boolean {
+  const voters = replicas.filter((replica) => replica.votes);
+  return (
+    2 * voters.filter((voter) => nodes.some((node) => node.id === voter.node && isUp(node))).length > voters.length
+  );
+}
+
+export const throttleName = (name: string): string => capitalize(name.replace("_per_second", "").replaceAll("_", " "));
+
 export function findProblems(overview: Overview, cluster?: ClusterStatus, endpoints: EndpointHealth[] = []): Problem[] {
   const problems: Problem[] = [];
   const add = (tone: Problem["tone"], page: string, title: string, detail?: string | null): unknown =>
     problems.push({ tone, page, title, detail: detail ?? undefined });
   const { nodes, partitions, refusals } = overview;
-  const leaderless = partitions.filter((partition) => !partition.leader).length;
-  if (leaderless) {
+  const stalled = partitions.filter((partition) => !partition.leader);
+  if (stalled.length) {
+    const isElecting = stalled.every((partition) => hasQuorum(partition, nodes));
+    const title = `No ${isElecting ? "leader" : "quorum"} for ${stalled.length} of ${plural(partitions.length, "partition")}`;
     add(
       "bad",
       "cluster",
-      `No leader for ${leaderless} of ${plural(partitions.length, "partition")}`,
-      "Their devices wait until one is elected.",
+      title,
+      `Their devices wait until ${isElecting ? "one is elected" : "a majority of their nodes is back"}.`,
     );
   }
-  for (const { id } of nodes.filter((node) => !node.answers)) {
+  for (const { id } of nodes.filter((node) => !isUp(node))) {
     add(
       "bad",
       "cluster",
       `Node ${id} does not answer`,
-      leaderless ? null : "The other nodes lead all partitions, and the hub serves.",
+      stalled.length ? null : "The other nodes lead all partitions, and the hub serves.",
     );
   }
   // These would repeat the lines above.
@@ -61,7 +75,7 @@ export function findProblems(overview: Overview, cluster?: ClusterStatus, endpoi
   }
   for (const { class: name, limit, demand, enforced } of overview.throttles) {
     if (demand <= limit) continue;
-    const title = `${capitalize(name)} operations ${enforced ? "are throttled" : "exceed their limit"}`;
+    const title = `${throttleName(name)}: ${enforced ? "throttled" : "over the limit, which only counts"}`;
     add("warn", "load", title, `${count(demand)} a second are asked for, and the limit is ${count(limit)}.`);
   }
   for (const { name, events, ageSeconds } of overview.consumerGroups) {

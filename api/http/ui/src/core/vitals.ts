@@ -4,6 +4,7 @@ import type { Overview } from "../schemas";
 import { duration, sum } from "./format";
 import { api, type Failure } from "./http";
 import type { Loaded } from "./load";
+import { isUp } from "./problems";
 import { createStore, visible } from "./store";
 
 export type Tone = "good" | "warn" | "bad" | "info" | "idle";
@@ -45,9 +46,10 @@ const lastLed = new Map<number, number>();
 function differences(before: Overview | undefined, after: Overview, time: number): Change[] {
   const found: Change[] = [];
   const add = (tone: Tone, text: string): unknown => found.unshift({ time, tone, text });
-  for (const { id, answers } of after.nodes) {
+  for (const later of after.nodes) {
+    const [{ id }, answers] = [later, isUp(later)];
     const earlier = before?.nodes.find((node) => node.id === id);
-    if (earlier && earlier.answers !== answers) {
+    if (earlier && isUp(earlier) !== answers) {
       add(answers ? "good" : "bad", `Node ${id} ${answers ? "answers again" : "stopped answering"}`);
     }
   }

@@ -3,6 +3,7 @@ import { bytes, count, milliseconds } from "../core/format";
 import { capitalize } from "../core/http";
 import { type Loaded, useApi } from "../core/load";
 import { withParams } from "../core/location";
+import { isUp } from "../core/problems";
 import { isOperator, session } from "../core/session";
 import { vitals } from "../core/vitals";
 import { Icon } from "../parts/icon";
@@ -14,11 +15,10 @@ import type { ClusterStatus, NodeOverview, NodeStatus, PartitionOverview } from 
 /** What the hub's overview and the operator's status say of a node. Either may be out of the session's reach. */
 type Node = Partial<NodeOverview & NodeStatus> & { id: number };
 
-const isUp = (node: Node): boolean => Boolean(node.answers ?? node.reachable);
-
 function merge(overview: NodeOverview[] = [], status: NodeStatus[] = []): Node[] {
   const nodes = new Map<number, Node>();
-  for (const node of [...status, ...overview]) nodes.set(node.id, { ...nodes.get(node.id), ...node });
+  const reported = status.map((node) => ({ ...node, answers: node.reachable }));
+  for (const node of [...reported, ...overview]) nodes.set(node.id, { ...nodes.get(node.id), ...node });
   return [...nodes.values()].sort((a, b) => a.id - b.id);
 }
 

@@ -165,7 +165,11 @@ const Configurations = (): VNode => (
       columns={[
         ["Configuration", (row) => row.id],
         ["Target", (row) => code(row.targetCondition), "clip"],
-        ["Applied", ({ systemMetrics: { results } }) => `${count(results?.appliedCount)} of ${count(results?.targetedCount)}`, "number"],
+        [
+          "Applied",
+          ({ systemMetrics: { results } }) => `${count(results?.appliedCount)} of ${count(results?.targetedCount)}`,
+          "number",
+        ],
         ["Priority", (row) => row.priority, "number minor"],
         ["Changed", (row) => ago(row.lastUpdatedTimeUtc), "minor"],
       ]}

@@ -1,9 +1,8 @@
 // Consumer lag and throttling.
 import type { VNode } from "preact";
 import { count, duration, plural, sum } from "../core/format";
-import { capitalize } from "../core/http";
 import { part, useApi } from "../core/load";
-import { LAG_WARNING_SECONDS } from "../core/problems";
+import { LAG_WARNING_SECONDS, throttleName } from "../core/problems";
 import { may } from "../core/session";
 import { vitals } from "../core/vitals";
 import { Card, Empty, Heading, Notice } from "../parts/layout";
@@ -18,7 +17,7 @@ function lagState({ events, ageSeconds }: ConsumerGroupLag): VNode {
   return (ageSeconds ?? 0) >= LAG_WARNING_SECONDS
     ? badge("behind", "warn")
     : events
-      ? badge("recent", "info")
+      ? badge("slightly behind", "info")
       : badge("caught up", "good");
 }
 
@@ -77,7 +76,7 @@ const Limits = (): VNode => (
         </Empty>
       }
       columns={[
-        ["Class", (row) => <b>{capitalize(row.class)}</b>],
+        ["Class", (row) => <b>{throttleName(row.class)}</b>],
         [
           "State",
           (row) =>

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { count, duration, milliseconds, plural, short } from "../core/format";
 import { part, useApi } from "../core/load";
-import { findProblems } from "../core/problems";
+import { findProblems, isUp } from "../core/problems";
 import { isOperator, isOwner, session } from "../core/session";
 import { type Sample, vitals } from "../core/vitals";
 import { Chart, type Point } from "../parts/chart";
@@ -17,7 +17,7 @@ const RECENT_OPERATIONS = 10;
 
 function Status({ data }: { data: Document }): VNode {
   const hub = encodeURIComponent(session.value?.hub?.name ?? "");
-  const answering = data.nodes.filter((node) => node.answers).length;
+  const answering = data.nodes.filter(isUp).length;
   // A node that comes or goes makes the last answer stale at once.
   const cluster = useApi<ClusterStatus>(
     isOperator() && answering === data.nodes.length && `/admin/cluster?hub=${hub}`,
@@ -34,7 +34,7 @@ function Status({ data }: { data: Document }): VNode {
         <span class="soft">
           {answering} of {plural(data.nodes.length, "node")} up,{" "}
           {data.partitions.filter((partition) => partition.leader).length} of{" "}
-          {plural(data.partitions.length, "partition")} led
+          {plural(data.partitions.length, "partition")} serving
         </span>
       </div>
       {problems.map(({ tone, title, detail, page }, index) => (
@@ -62,7 +62,7 @@ function Numbers({ data, samples }: { data: Document; samples: Sample[] }): VNod
         title="Consumer lag"
         points={points("lag")}
         format={short}
-        note={oldest ? `oldest ${duration(oldest)}` : "unread events"}
+        note={oldest ? `unread, oldest ${duration(oldest)}` : "unread events"}
       />
     </div>
   );
@@ -92,7 +92,7 @@ function Nodes({ data }: { data: Document }): VNode {
         rows={{ data: data.nodes }}
         columns={[
           ["Node", (node) => <b>{node.id}</b>],
-          ["State", (node) => badge(node.answers ? "up" : "down"), "wide"],
+          ["State", (node) => badge(isUp(node) ? "up" : "down"), "wide"],
           ["Leads", (node) => leads(node.id), "number"],
           ["Sessions", (node) => count(node.connections), "number"],
         ]}

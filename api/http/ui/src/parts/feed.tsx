@@ -12,20 +12,32 @@ import { at, device, soft, toneOf } from "./values";
 export const useFeed = (params: Params): Stream<Operation> =>
   useStream(withParams("/admin/events", { rate: STREAM_RATE, ...params }));
 
-function title({ level, operation, suppressed }: Operation): Content {
+/** The subjects of operations whose names are only a verb, such as `read`. */
+const SUBJECTS: Record<string, string | undefined> = {
+  C2DCommands: "message",
+  C2DTwinOperations: "twin",
+  D2CTwinOperations: "twin",
+  DeviceIdentityOperations: "identity",
+  DirectMethods: "method call",
+  FileUploadOperations: "file",
+  JobsOperations: "job",
+};
+
+function title({ level, category, operation, suppressed }: Operation): Content {
+  const subject = /^[a-z]+$/.test(operation) && SUBJECTS[category];
   const tone = level === "Information" ? "info" : toneOf(level);
   return (
     <span class={`level ${tone}`}>
       <Icon name={tone} />
       <span class="hidden">{level}: </span>
-      {capitalize(words(operation))}
+      {capitalize(subject ? `${operation} ${subject}` : words(operation))}
       {suppressed > 0 && soft(`and ${count(suppressed)} more`)}
     </span>
   );
 }
 
-const detail = ({ reason, properties: { name, details, by }, protocol, peer }: Operation): string =>
-  [name, details, reason && ending(reason), by && `by ${by}`].filter(Boolean).join(" · ") ||
+const detail = ({ reason, properties: { name, endpoint, details, by }, protocol, peer }: Operation): string =>
+  [name, endpoint, details, reason && ending(reason), by && `by ${by}`].filter(Boolean).join(" · ") ||
   [protocol, peer].filter(Boolean).join(" from ");
 
 export const operationColumns = (hasDevice: boolean, isBrief?: boolean): (Column<Operation> | false)[] => [

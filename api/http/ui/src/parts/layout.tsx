@@ -61,7 +61,7 @@ export const Notice = ({ tone, title, children, actions }: Titled & { tone: Tone
 export const ErrorNotice = ({ error }: { error?: Error }): Content =>
   error && (
     <div role="alert">
-      <Notice tone="bad" title={`${error.message}.`} />
+      <Notice tone="bad" title={error.message.replace(/[.?]?$/, (mark) => mark || ".")} />
     </div>
   );
 
