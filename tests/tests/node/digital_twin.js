@@ -22,9 +22,10 @@ main(async (given) => {
 
   const before = await service.getDigitalTwin(id);
   assert.deepStrictEqual([before.$dtId, before.$metadata.$model, before.serial, before.grill.temperature], [id, '', 'A7', 20.5]);
+  const { eTag } = before._response.parsedHeaders;
   const patch = [{ op: 'add', path: '/grill/target', value: 180 }];
-  await service.updateDigitalTwin(id, patch, before.eTag);
-  await assert.rejects(service.updateDigitalTwin(id, patch, before.eTag), { statusCode: 412 });
+  await service.updateDigitalTwin(id, patch, eTag);
+  await assert.rejects(service.updateDigitalTwin(id, patch, eTag), { statusCode: 412 });
   await until('the change', () => desired.some((one) => one.grill));
   const change = desired.find((one) => one.grill);
   assert.deepStrictEqual(change.grill, { __t: 'c', target: 180 });

@@ -185,7 +185,7 @@ async fn explain(call: &Call, identity: Identity) -> Answer {
     let matches = found
         .matches
         .iter()
-        .map(|one| json!({"id": one.id, "status": one.status}));
+        .map(|one| json!({"id": one.id, "status": one.status, "isDeployment": one.is_deployment}));
     respond::document(&json!({"configurations": Vec::from_iter(matches), "paths": found.paths}))
 }
 

@@ -358,11 +358,16 @@ async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()>
         ]);
     }
     tell!("{table}");
-    for one in items(&found["configurations"])
-        .iter()
-        .filter(|one| one["status"] == "Refused")
-    {
-        say!("the twin has no room for {}", value_text(&one["id"]));
+    for one in items(&found["configurations"]) {
+        let id = value_text(&one["id"]);
+        match (one["status"].as_str(), one["isDeployment"] == true) {
+            (Some("Refused"), _) => say!("the twin has no room for {id}"),
+            (Some("Applied"), true) => say!("the deployment {id} is applied"),
+            (_, true) => say!(
+                "the deployment {id} is not applied: it is neither the highest base nor a layer above it"
+            ),
+            _ => {}
+        }
     }
     Ok(())
 }

@@ -107,6 +107,14 @@ async fn layers_lie_on_the_highest_base_and_take_their_modules_with_them() {
     wait_for(&hub, AGENT, IMAGE, "filter:2.0").await;
     wait_for(&hub, FILTER, "/properties/desired/threshold", 30).await;
 
+    let explained = roost(&hub, &["configuration", "explain", "gateway"])
+        .await
+        .unwrap();
+    assert!(
+        explained.contains("newer is applied") && explained.contains("below is not applied"),
+        "{explained}"
+    );
+
     println!("the system metrics count Edge devices, and what their agents report");
     report_status(&hub, 200).await;
     let path = "/configurations/base";
