@@ -44,12 +44,12 @@ class Hub:
         self.connection_string, self.binary = connection_string, roost
         self.parts = dict(part.split("=", 1) for part in connection_string.split(";"))
         self.name = self.parts["HostName"]
-        self.via = via or self.name
+        self.via, self.session = via or self.name, requests.Session()
 
     def request(self, method, path, body=None, **headers):
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
         headers["Authorization"] = token(self.name, self.parts["SharedAccessKey"], self.parts["SharedAccessKeyName"])
-        return requests.request(method, f"https://{self.via}{path}", json=body, headers=headers, timeout=TIMEOUT)
+        return self.session.request(method, f"https://{self.via}{path}", json=body, headers=headers, timeout=TIMEOUT)
 
     def call(self, method, path, body=None, **headers):
         answer = until(path, lambda: (one := self.request(method, path, body, **headers)).status_code != 503 and [one])[
@@ -85,7 +85,7 @@ class Device:
 
     def __init__(self, host, scope, name, key=None, certificate=None):
         self.host, self.scope, self.name, self.key, self.certificate = host, scope, name, key, certificate
-        self.seconds = 3600
+        self.seconds, self.session = 3600, requests.Session()
 
     def token(self):
         return token(f"{self.scope}/registrations/{self.name}", self.key, "registration", self.seconds)
@@ -93,7 +93,7 @@ class Device:
     def request(self, method, path, **options):
         url = f"https://{self.host}/{self.scope}/registrations/{self.name}{path}?api-version=2021-06-01"
         headers = {"Authorization": self.token()} if self.key else {}
-        return requests.request(method, url, headers=headers, cert=self.certificate, timeout=TIMEOUT, **options)
+        return self.session.request(method, url, headers=headers, cert=self.certificate, timeout=TIMEOUT, **options)
 
     def begin(self, **fields):
         answer = self.request("PUT", "/register", json={"registrationId": self.name, **fields})
