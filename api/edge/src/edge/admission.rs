@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::metrics;
 
@@ -22,10 +22,16 @@ const MAX_TIMER_DELAY: Duration = Duration::from_millis(5);
 /// Connections that may begin at once after a quiet time.
 const BURST: u32 = 10;
 
+/// A connection that has waited so long lets newer ones pass. In a lasting overload, a plain FIFO queue would serve only
+/// clients that are about to time out, and their handshakes would be wasted.
+const MAX_FIFO_WAIT: Duration = Duration::from_secs(1);
+
 /// The queue in which new connections wait.
 #[derive(Debug)]
 pub(super) struct Admission {
     line: Mutex<Pace>,
+    /// Those who have waited for [`MAX_FIFO_WAIT`]. One of them at a time is in `line`.
+    overflow: Mutex<()>,
 }
 
 /// A rate limiter (GCRA) whose interval follows the load.
@@ -45,13 +51,14 @@ impl Admission {
                 full: Instant::now(),
                 pause: MIN_INTERVAL,
             }),
+            overflow: Mutex::default(),
         }
     }
 
-    /// Waits for a slot, in FIFO order. A cancelled waiter uses none.
+    /// Waits for a slot. A cancelled waiter uses none.
     pub(super) async fn wait(&self, runtime: &Handle) {
         let _waiting = metrics::Waiting::begin();
-        let mut pace = self.line.lock().await;
+        let mut pace = self.turn().await;
         let due = pace.due();
         if due > Instant::now() {
             // Sleeps on the hub's runtime, so that the delay measures its load as well as the caller's.
@@ -59,6 +66,14 @@ impl Admission {
             pace.adapt(due.elapsed());
         }
         pace.count(Instant::now());
+    }
+
+    async fn turn(&self) -> MutexGuard<'_, Pace> {
+        if let Ok(pace) = timeout(MAX_FIFO_WAIT, self.line.lock()).await {
+            return pace;
+        }
+        let _first = self.overflow.lock().await;
+        self.line.lock().await
     }
 }
 
@@ -101,6 +116,23 @@ mod tests {
         let took = begin.elapsed();
         assert!(took >= Duration::from_millis(99), "{took:?}");
         assert!(took <= Duration::from_millis(110), "{took:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_newcomer_passes_those_who_have_waited_long() {
+        let (admission, runtime) = (Admission::new(), Handle::current());
+        let order = std::cell::RefCell::new(Vec::new());
+        let wait = async |name: &'static str| {
+            admission.wait(&runtime).await;
+            order.borrow_mut().push(name);
+        };
+        let blocked = admission.line.lock().await;
+        let late = async {
+            tokio::time::sleep(2 * MAX_FIFO_WAIT).await;
+            tokio::join!(biased; wait("new"), async { drop(blocked) });
+        };
+        tokio::join!(biased; wait("first"), wait("second"), late);
+        assert_eq!(*order.borrow(), ["first", "new", "second"]);
     }
 
     #[test]
