@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use roost_actors::client::PolicyDraft;
 use roost_actors::sink::Confinement;
 use roost_cluster::blocking::InPlace;
-use roost_cluster::{FIRST_UNIT, Role};
+use roost_cluster::{FIRST_UNIT, PartitionHandle, Role};
 use roost_edge::{Credential, Edge};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{
@@ -23,7 +24,7 @@ use super::disk::Loss;
 use super::hubs::{Schedule, SimHubs};
 use super::node::Standstill;
 use super::stories::{LIMIT, done, formed, pass};
-use super::world::{HUB, SECOND_HUB, World};
+use super::world::{HUB, PARTITIONS, SECOND_HUB, World};
 
 const SCOPE: &str = "0sim";
 const DEVICE: &str = "pump";
@@ -35,11 +36,11 @@ const WRITES: usize = 10;
 struct Allocator(Mutex<&'static str>);
 
 struct Story {
+    /// By node, with the provisioning service of its process. Dropped first: they hold the nodes' databases open.
+    edges: Vec<(NodeId, Edge)>,
     world: World,
     second: UnitId,
     allocator: Arc<Allocator>,
-    /// By node, with the provisioning service of its process.
-    edges: Vec<(NodeId, Edge)>,
 }
 
 impl Webhook for Allocator {
@@ -83,10 +84,17 @@ async fn enroll(edge: Edge) {
     let service = Administration::new(edge.pinned(), Permissions::ALL);
     let scope = serde_json::from_value(json!({"idScope": SCOPE}));
     service.update(scope.unwrap()).await.unwrap();
-    let policies = edge.named(SECOND_HUB).unwrap().client().policies();
-    let owner = policies
-        .iter()
-        .find(|one| one.permissions == Permissions::ALL)
+    let draft = PolicyDraft {
+        name: "link".to_owned(),
+        permissions: Permissions::ALL,
+        primary: None,
+        secondary: None,
+    };
+    let second = edge.named(SECOND_HUB).unwrap();
+    let owner = second
+        .client()
+        .put_policy(draft, Precondition::None)
+        .await
         .unwrap();
     let text = ConnectionString::policy(
         HubName::parse(SECOND_HUB).unwrap(),
@@ -236,15 +244,23 @@ impl Story {
         }
     }
 
-    fn leader_of_registration(&self) -> NodeId {
-        let leads = self.world.nodes.values().find(|node| {
-            let replicas = node.replicas(FIRST_UNIT);
-            let home = partition_of(&device().device, replicas.len() as u16);
-            replicas
-                .iter()
-                .any(|one| one.id() == home && matches!(*one.role().borrow(), Role::Leader { .. }))
-        });
-        leads.unwrap().id()
+    fn leader_of_registration(&mut self) -> NodeId {
+        let home = partition_of(&device().device, PARTITIONS);
+        let leads = |one: &PartitionHandle| {
+            one.id() == home && matches!(*one.role().borrow(), Role::Leader { .. })
+        };
+        let leader = |world: &World| {
+            let mut nodes = world.nodes.values();
+            nodes
+                .find(|node| node.replicas(FIRST_UNIT).iter().any(leads))
+                .map(|node| node.id())
+        };
+        assert!(
+            self.world
+                .run_until(LIMIT, |world| leader(world).is_some())
+                .unwrap()
+        );
+        leader(&self.world).unwrap()
     }
 
     /// Waits for the end of the operation: by the device's polls, or else by reads that resume nothing.
@@ -300,7 +316,8 @@ fn a_change_of_hubs_ends_whole_when_a_leader_crashes_after_any_write() {
     for count in 1..=WRITES {
         for (hub, is_polled) in [(SECOND_HUB, true), (HUB, false)] {
             // The leader of the registration runs the operation, so that most crashes end that too.
-            let leader = story.move_until(story.leader_of_registration(), hub, count);
+            let runner = story.leader_of_registration();
+            let leader = story.move_until(runner, hub, count);
             story.edges.retain(|(node, _)| *node != leader);
             story.world.crash(leader, Loss::Unsynced).unwrap();
             story.assert_assigned(another(leader), hub, is_polled);
