@@ -56,12 +56,16 @@ pub(crate) async fn run(options: &Shares) -> anyhow::Result<()> {
         let (begin, mut sent) = (Instant::now(), [0_usize; 3]);
         while begin.elapsed() < ADAPTATION + options.seconds {
             tokio::time::sleep(PACE_INTERVAL).await;
-            let elapsed = begin.elapsed();
+            let elapsed = begin.elapsed().min(ADAPTATION + options.seconds);
             for ((client, part), sent) in clients.iter().zip(parts).zip(&mut sent) {
-                let due = (part * f64::from(options.limit) * elapsed.as_secs_f64()) as usize;
+                let due_by = |time: Duration| {
+                    (part * f64::from(options.limit) * time.as_secs_f64()) as usize
+                };
+                let due = due_by(elapsed);
                 for number in std::mem::replace(sent, due)..due {
+                    let has_adapted = number >= due_by(ADAPTATION);
                     let status = read(client.clone(), number % DEVICES);
-                    requests.spawn(async move { (phase, elapsed >= ADAPTATION, status.await) });
+                    requests.spawn(async move { (phase, has_adapted, status.await) });
                 }
             }
         }
