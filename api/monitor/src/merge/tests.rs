@@ -149,8 +149,8 @@ async fn a_slow_reader_loses_nothing_and_one_with_a_rate_gets_the_newest_and_a_c
     log.append(0..10_000);
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(drain(&mut exact).await, (even(0..10_000), 0));
-    // The 9,000 before the tail's last chunk were not looked at; of its 500 matches 5 are left.
-    assert_eq!(drain(&mut rated).await, (even(9990..10_000), 9000 + 495));
+    // The tail has room for 100 entries. The 9,900 before them were not looked at; of its 50 matches 5 are left.
+    assert_eq!(drain(&mut rated).await, (even(9990..10_000), 9900 + 45));
 }
 
 #[tokio::test(start_paused = true)]
