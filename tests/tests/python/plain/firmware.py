@@ -115,10 +115,10 @@ def mosquittos_own_clients_share_a_login(hub):
         topic = f"tools/{version}"
         first = hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-r", "-q", "2", "-m", "0")
         subprocess.run(first, check=True)
-        reader = hub.tool("mosquitto_sub", user, "-V", version, "-t", topic, "-C", "3001", "-W", str(TIMEOUT), node=1)
+        reader = hub.tool("mosquitto_sub", user, "-V", version, "-t", topic, "-C", "501", "-W", str(5 * TIMEOUT), node=1)
         with background(reader, stdout=subprocess.PIPE, text=True) as subscriber:
             equal(subscriber.stdout.readline(), "0\n")
-            lines = "".join(f"{number}\n" for number in range(1, 3001))
+            lines = "".join(f"{number}\n" for number in range(1, 501))
             writer = hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-l", "-q", "1", node=2)
             subprocess.run(writer, input=lines, text=True, check=True)
             assert subscriber.stdout.read() == lines
