@@ -140,6 +140,10 @@ async fn upload(hub: &ServiceClient, device: &DeviceCredential) {
         put.send().await?.error_for_status()
     });
     stored.await.unwrap();
+    // A node that a partition has left keeps the blocks of uploads that are still open.
+    let report =
+        json!({ "correlationId": begun["correlationId"], "isSuccess": true, "statusCode": 200 });
+    post(hub, device, "files/notifications", report).await;
 }
 
 /// The blocks of uploaded files below a folder.
