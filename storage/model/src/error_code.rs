@@ -180,8 +180,8 @@ mod tests {
             assert_eq!(ErrorCode::from_number(code.number()), Some(code));
             assert_eq!(codec::decode(1, &codec::encode(1, &code)), Ok((1, code)));
         }
-        assert_eq!(ErrorCode::from_number(404000), None);
-        assert!(codec::decode::<ErrorCode>(1, &codec::encode(1, &404000u32)).is_err());
+        assert_eq!(ErrorCode::from_number(404999), None);
+        assert!(codec::decode::<ErrorCode>(1, &codec::encode(1, &404999u32)).is_err());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use roost_model::plain::{Publish, is_plain};
 use roost_model::{ConnectionEpoch, StoredBatch, Timestamp};
 
 use super::Findings;
@@ -53,7 +54,7 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
             .copied()
             .unwrap_or(state.last_sequence);
         found.require(
-            last == state.last_sequence,
+            last == state.last_sequence || (last < state.last_sequence && is_plain(state.protocol)),
             "a session knows its progress",
             || format!("{identity}: {last} but {}", state.last_sequence),
         );
@@ -61,7 +62,8 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
     Ok(())
 }
 
-/// Every session's numbers follow one upon the other.
+/// Every session's numbers are consecutive. Those of a plain MQTT session may have gaps: a publish that is refused at
+/// the limit of retained messages uses up its number.
 fn order(
     batch: &StoredBatch,
     sent: &mut BTreeMap<ConnectionEpoch, u64>,
@@ -73,7 +75,10 @@ fn order(
             continue;
         }
         let before = sent.insert(record.epoch(), record.sequence());
-        let follows = before.is_none_or(|before| before + 1 == record.sequence());
+        let follows = before.is_none_or(|before| {
+            before + 1 == record.sequence()
+                || (before < record.sequence() && Publish::of(&record).is_some())
+        });
         found.require(follows, "a session's events are in order", || {
             format!("event {sequence}: {} after {before:?}", record.sequence())
         });

@@ -180,7 +180,7 @@ fn a_configuration_that_cannot_work_is_refused_with_its_cause() {
         ),
         (
             targeting("FROM devices.modules WHERE moduleId = 'm'"),
-            "deviceContent needs",
+            "need a condition on devices",
         ),
         (
             measuring(MAX_CONFIGURATION_METRICS + 1),
