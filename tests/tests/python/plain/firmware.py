@@ -115,7 +115,8 @@ def mosquittos_own_clients_share_a_login(hub):
         topic = f"tools/{version}"
         first = hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-r", "-q", "2", "-m", "0")
         subprocess.run(first, check=True)
-        reader = hub.tool("mosquitto_sub", user, "-V", version, "-t", topic, "-C", "501", "-W", str(5 * TIMEOUT), node=1)
+        limits = ["-C", "501", "-W", str(5 * TIMEOUT)]
+        reader = hub.tool("mosquitto_sub", user, "-V", version, "-t", topic, *limits, node=1)
         with background(reader, stdout=subprocess.PIPE, text=True) as subscriber:
             equal(subscriber.stdout.readline(), "0\n")
             lines = "".join(f"{number}\n" for number in range(1, 501))
