@@ -32,6 +32,8 @@ pub(crate) struct Link {
     pub(crate) hub: String,
     pub(crate) policy: String,
     pub(crate) key: KeyFingerprint,
+    /// The hub that made the link. A copy of it that is restored under another name must not use it.
+    pub(crate) owner: String,
 }
 
 /// A hub to which devices are assigned.
@@ -105,6 +107,16 @@ impl Settings {
 impl Link {
     /// The edge of the other hub; 400209 once its policy lacks the key or a permission.
     pub(crate) fn open(&self, own: &Edge) -> Result<Edge, Error> {
+        if own.hub().as_str() != self.owner {
+            let cause = format!(
+                "the link to the hub {} has ended: it was made by {}, and a copy of that hub must link again",
+                self.hub, self.owner
+            );
+            return Err(Error::new(
+                ErrorCode::CustomAllocationUnauthorizedAccess,
+                cause,
+            ));
+        }
         let is_valid = |edge: &Edge| {
             edge.client().policy(&self.policy).is_some_and(|policy| {
                 policy.permissions.contains(LINK_PERMISSIONS)

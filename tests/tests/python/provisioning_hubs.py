@@ -181,6 +181,50 @@ class Story:
             assert (state["assignedHub"], state["substatus"]) == (hub, substatus), state
         assert self.north.call("GET", "/twins/reset-1")["tags"] == {"a": 1}
 
+    def writes_during_a_move(self):
+        """What the old hub has acknowledged is in the twin that arrives."""
+        self.assign(self.home)
+        device, acknowledged = self.member("busy"), []
+        device.register()
+
+        def write():
+            while self.first.request("PATCH", "/twins/busy", {"tags": {"n": len(acknowledged) + 1}}).ok:
+                acknowledged.append(len(acknowledged) + 1)
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        until("a write", lambda: acknowledged)
+        self.assign("north.test")
+        assert device.register()["substatus"] == "deviceDataMigrated"
+        writer.join()
+        assert self.north.call("GET", "/twins/busy")["tags"]["n"] >= acknowledged[-1]
+
+    def disabled_during_a_move(self):
+        self.assign(self.home)
+        device, answers = self.member("stolen"), []
+        device.register()
+
+        def disable():
+            while (self.first.find("/devices/stolen") or {}).get("status") == "enabled":
+                pass
+            body = {"deviceId": "stolen", "status": "disabled", "statusReason": "stolen"}
+            answers.append(self.first.request("PUT", "/devices/stolen", body, **{"If-Match": "*"}).ok)
+
+        operator = threading.Thread(target=disable, daemon=True)
+        operator.start()
+        self.assign("north.test")
+        device.register()
+        operator.join()
+        assert self.status(device) == [None, "disabled" if answers[0] else "enabled"]
+
+    def gateway_of_another_group(self):
+        gateway = self.group("gateways", "--hubs", self.home, "--edge")("gateway")
+        assert gateway.register()["status"] == "assigned"
+        before = self.first.call("GET", "/devices/gateway")["authentication"]
+        for name, hub in [("sensors", self.home), ("sensors-north", "north.test")]:
+            assert self.group(name, "--hubs", hub)("gateway").register()["errorCode"] == 409000
+        assert self.first.call("GET", "/devices/gateway")["authentication"] == before
+
     def ended_link(self):
         self.north.call("DELETE", "/admin/policies/link")
         self.assign("north.test")
@@ -261,6 +305,7 @@ class Story:
         for path in ["/enrollmentGroups/kept/attestationmechanism", "/enrollments/single/attestationmechanism"]:
             assert copy.call("POST", path) == self.first.call("POST", path)
         assert copy.call("GET", "/admin/provisioning")["shadowedBy"] and device.register() == state
+        assert "ended" in copy.roost("provisioning", "show"), "it must not move the devices of linked hubs"
         self.first.roost("provisioning", "set", "--id-scope", "0other")
         assert copy.call("GET", "/registrations/kept-1")["assignedHub"] == "copy.test"
         assert device.register()["assignedHub"] == "copy.test"
@@ -273,7 +318,10 @@ def main():
     story = Story(parser.parse_args())
     try:
         story.links()
+        story.gateway_of_another_group()
         story.moves()
+        story.writes_during_a_move()
+        story.disabled_during_a_move()
         story.ended_link()
         story.kills()
         story.confined_webhook()

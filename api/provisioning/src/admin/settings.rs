@@ -113,6 +113,7 @@ impl Administration {
             hub: other.hub().to_string(),
             policy,
             key: given.key.fingerprint(),
+            owner: self.edge.hub().to_string(),
         };
         link.open(&self.edge).map_err(|_| refused())?;
         self.change_settings(|settings| {

@@ -1,6 +1,8 @@
 //! The reads and fenced writes of identities that the steps are made of.
 
-use roost_actors::client::{BulkOperation, IdentityDraft, PutMode, TwinDraft};
+use roost_actors::client::{
+    BulkOperation, IdentityDraft, MOVING_STATUS_REASON, PutMode, TwinDraft,
+};
 use roost_edge::Edge;
 use roost_model::twin::{Object, ObjectRef, SectionChange, SectionJson, StoredSection};
 use roost_model::{
@@ -16,7 +18,7 @@ use crate::settings::Settings;
 use crate::store::{Row, Store};
 
 /// The status reason of an identity that an operation has disabled.
-pub(super) const LEAVING: &str = "provisioning: moving to another hub";
+pub(super) const LEAVING: &str = MOVING_STATUS_REASON;
 /// The start of the status reason of an identity that an operation has created and not yet enabled.
 const ARRIVING: &str = "provisioning: not yet assigned by operation ";
 
@@ -63,8 +65,36 @@ impl Placement<'_> {
         };
         let hub = self.settings.open(self.own, &former.hub)?;
         let record = read(&hub, &Identity::device(former.device.clone())).await?;
-        let record = record.filter(|record| record.generation == former.generation);
-        Ok(record.map(|record| (hub, record)))
+        let Some(record) = record else {
+            return Ok(None);
+        };
+        // One that was restored from a backup has a new generation.
+        let is_same =
+            record.generation == former.generation || self.accepts_proof(&hub, &record)?;
+        Ok(is_same.then_some((hub, record)))
+    }
+
+    fn accepts_proof(&self, hub: &Edge, record: &IdentityRecord) -> Result<bool, Error> {
+        let (proof, trust) = (&self.operation.proof, &Catalog::of(hub)?.trust);
+        Ok(proof.opens(
+            &record.identity.device,
+            &record.authentication,
+            trust,
+            hub.now(),
+        ))
+    }
+
+    /// Refuses to give a gateway, and with it its children, to a new credential of an enrollment that is not for gateways.
+    pub(super) fn protect_gateway(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
+        let is_allowed = !record.iot_edge || self.operation.iot_edge || self.settings.overwrite;
+        if is_allowed || self.accepts_proof(hub, record)? {
+            return Ok(());
+        }
+        let cause = format!(
+            "{} is an IoT Edge device with another credential, and the enrollment is not for IoT Edge devices",
+            record.identity
+        );
+        Err(Error::new(ErrorCode::GenericConflict, cause))
     }
 
     /// The identity with the device's id in a hub.
@@ -114,10 +144,9 @@ impl Placement<'_> {
             substatus: Substatus::Initial,
         };
         if self.current() == Some(&self.assignment(placed)) {
+            self.protect_gateway(hub, record)?;
             placed.substatus = Substatus::SameHub;
-        } else if !self.settings.overwrite
-            && !proof.opens(device, &record.authentication, &catalog.trust, now)
-        {
+        } else if !self.settings.overwrite && !self.accepts_proof(hub, record)? {
             let cause = format!(
                 "the hub {} has a device {device} with another credential: delete it, or set provisioning's `overwrite`",
                 hub.hub()

@@ -1,6 +1,6 @@
 //! The steps of an operation. Each gives the row that follows it.
 
-use roost_model::Status;
+use roost_model::{IdentityRecord, Status};
 
 use super::identity::{LEAVING, Placement, arriving, copy_of_twin, is_arriving};
 use crate::assignment::Assignment;
@@ -95,9 +95,11 @@ async fn allocate(placement: Placement<'_>, call: &WebhookCall) -> Result<Next, 
 async fn disable_old(placement: Placement<'_>) -> Result<Next, Error> {
     // A link that has ended must not cost the device its connection.
     placement.target()?;
-    if let Some((hub, old)) = placement.old_identity().await?
-        && old.is_enabled()
-    {
+    let Some((hub, old)) = placement.old_identity().await? else {
+        return Ok(Next::Step(Step::Create));
+    };
+    placement.protect_gateway(&hub, &old)?;
+    if old.is_enabled() {
         let reason = Some(LEAVING.to_owned());
         placement
             .set_status(&hub, &old, Status::Disabled, reason)
@@ -153,8 +155,7 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
         placement.copy_modules(hub, &old.identity, &target).await?;
     }
     // An identity that somebody else has disabled stays disabled in its new hub.
-    let disabled =
-        old.filter(|(_, old)| !old.is_enabled() && old.status_reason.as_deref() != Some(LEAVING));
+    let disabled = old.filter(|(_, old)| is_disabled_by_operator(old));
     let (status, reason) = match disabled {
         Some((_, old)) => (Status::Disabled, old.status_reason),
         None => (Status::Enabled, None),
@@ -197,10 +198,26 @@ fn after_enabling(placement: Placement<'_>, placed: Placed) -> Next {
 }
 
 async fn delete_old(placement: Placement<'_>) -> Result<(), Error> {
-    match placement.old_identity().await? {
-        Some((hub, old)) => placement.delete(&hub, &old).await,
-        None => Ok(()),
+    let Some((hub, old)) = placement.old_identity().await? else {
+        return Ok(());
+    };
+    // An operator may have disabled the device since it was copied. If that happens after this read, the deletion fails.
+    if is_disabled_by_operator(&old) {
+        let target = placement.target()?;
+        if let Some(new) = placement.read(&target).await?
+            && new.is_enabled()
+        {
+            let reason = old.status_reason.clone();
+            placement
+                .set_status(&target, &new, Status::Disabled, reason)
+                .await?;
+        }
     }
+    placement.delete(&hub, &old).await
+}
+
+fn is_disabled_by_operator(record: &IdentityRecord) -> bool {
+    !record.is_enabled() && record.status_reason.as_deref() != Some(LEAVING)
 }
 
 async fn roll_back(placement: Placement<'_>, number: u64) -> Result<(), Error> {
