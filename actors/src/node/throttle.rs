@@ -161,7 +161,7 @@ impl Context {
             _ => return Ok(()),
         };
         drop(state);
-        match used < limit.value {
+        match used + u64::from(demand.count.max(1)) <= limit.value {
             true => Ok(()),
             false => self.exceeded(demand, setting, limit),
         }

@@ -47,7 +47,9 @@ impl Change {
     /// Records the change in the node's feed, and returns the record for the audit log if it belongs there.
     pub(crate) fn record(self, edge: &Edge) -> Option<(LogKind, Operation)> {
         // The owners of hubs are not told of the cluster's changes, which may name other hubs.
-        let is_private = self.of_cluster && edge.has_several_hubs();
+        // The last further hub is gone by the time that its deletion is recorded.
+        let is_private =
+            self.of_cluster && (edge.has_several_hubs() || self.action == "delete hub");
         let mut operation = self.operation();
         if !self.is_durable() {
             if !is_private {
