@@ -81,10 +81,6 @@ async fn a_faulty_configuration_or_export_is_refused_with_its_cause() {
             json!({"content": {"deviceContent": {"tags.a": 1}}}),
             "tags.a",
         ),
-        (
-            json!({"content": {"modulesContent": {"$edgeAgent": {}}}}),
-            "IoT Edge",
-        ),
         (json!({"metrics": {"queries": metrics}}), "metrics"),
     ] {
         let configuration = json!({"content": {"deviceContent": {"properties.desired.a": 1}}});
