@@ -44,7 +44,9 @@ pub struct Pipe {
     pub(crate) receiver: Receiver,
 }
 
-pub(crate) type Sender = Pin<Box<dyn Sink<Bytes, Error = io::Error> + Send>>;
+/// The sending half of a [`Pipe`]. It is empty after an error, because a sink that has failed may panic when it is used.
+pub(crate) struct Sender(Option<Pin<Box<dyn Sink<Bytes, Error = io::Error> + Send>>>);
+
 pub(crate) type Receiver = BoxStream<'static, io::Result<Bytes>>;
 
 // === impl Replicas ===
@@ -82,7 +84,7 @@ impl Pipe {
         receiver: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
     ) -> Pipe {
         Pipe {
-            sender: Box::pin(sender),
+            sender: Sender(Some(Box::pin(sender))),
             receiver: receiver.fuse().boxed(),
         }
     }
@@ -102,5 +104,18 @@ impl Pipe {
 impl fmt::Debug for Pipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pipe").finish_non_exhaustive()
+    }
+}
+
+// === impl Sender ===
+
+impl Sender {
+    pub(crate) async fn send(&mut self, message: Bytes) -> io::Result<()> {
+        let sink = self.0.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        let sent = sink.send(message).await;
+        if sent.is_err() {
+            self.0 = None;
+        }
+        sent
     }
 }

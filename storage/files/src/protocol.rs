@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use futures::{SinkExt, StreamExt};
+use futures::StreamExt;
 use roost_model::file::FileContent;
 use roost_model::{PartitionId, codec};
 

@@ -3,7 +3,7 @@ use std::path::Path;
 
 use super::network::{Network, State, nodes, options};
 use super::*;
-use crate::{Ensured, Options, ReadError, Verified};
+use crate::{Ensured, Options, Pipe, ReadError, Verified};
 
 /// A body that runs `action` after its first chunk.
 fn interrupted(bytes: &Bytes, action: impl FnOnce()) -> impl Stream<Item = io::Result<Bytes>> {
@@ -231,4 +231,13 @@ async fn a_restart_keeps_blocks_and_deletes_half_written_ones() {
     network.restart(1);
     assert!(network.files(1, "tmp/").is_empty());
     assert_reads(&network.store(1), content, &bytes).await;
+}
+
+#[tokio::test]
+async fn a_broken_pipe_fails_every_send() {
+    let broken = futures::sink::unfold((), async |(), _| Err(io::Error::other("the link broke")));
+    let mut pipe = Pipe::new(broken, stream::empty());
+    for _ in 0..2 {
+        assert!(pipe.sender.send(Bytes::new()).await.is_err());
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, sink, stream};
 use parking_lot::Mutex;
 use roost_model::file::FileContent;
 use roost_model::{NodeId, PartitionId};
@@ -147,7 +147,10 @@ impl Network {
             assert!(message.as_ref().unwrap().len() <= MAX_MESSAGE_BYTES);
             Some((message, (receiver, states)))
         });
-        Pipe::new(pipe.sender, receiver)
+        let sender = sink::unfold(pipe.sender, |mut sender, message| async move {
+            sender.send(message).await.map(|()| sender)
+        });
+        Pipe::new(sender, receiver)
     }
 }
 
