@@ -60,8 +60,10 @@ pub(crate) async fn carry(
     let unwritten = Bytes::new();
     let (mut writer, shared) = (Writer { socket, unwritten }, Shared::default());
     let (mut sender, mut receiver) = (pipe.sender, pipe.receiver);
+    // Subscribed here, because `inbound` may read a ping before `outbound` is first polled.
+    let pings = shared.last_ping.subscribe();
     let (end, is_from_pipe) = tokio::select! {
-        end = outbound(&mut receiver, &mut writer, &shared) => (end, true),
+        end = outbound(&mut receiver, pings, &mut writer, &shared) => (end, true),
         end = inbound(&mut reader, &mut sender, side, &shared) => (end, false),
         end = keep_alive(side, &shared) => (end, false),
         () = stop => (End::node_stopping(), false),
@@ -126,10 +128,10 @@ async fn inbound(
 /// From the pipe to the client, until the pipe ends the stream.
 async fn outbound(
     pipe: &mut PipeReceiver,
+    mut pings: watch::Receiver<Bytes>,
     writer: &mut Writer<impl AsyncWrite + Unpin>,
     shared: &Shared,
 ) -> End {
-    let mut pings = shared.last_ping.subscribe();
     loop {
         let frames = tokio::select! {
             received = pipe.recv() => match Message::decode(received.as_ref().map_err(|end| *end)) {
@@ -223,13 +225,14 @@ mod tests {
         assert_eq!(carrying.await.unwrap().end.cause, Cause::Device);
     }
 
-    #[tokio::test]
-    async fn a_ping_is_answered() {
-        let (mut client, _pipe, _) = connect();
-        client.write_all(&masked(0x89, b"hi")).await.unwrap();
-        assert_eq!(
-            client.read_u32().await.unwrap().to_be_bytes(),
-            *b"\x8a\x02hi"
-        );
+    /// The directions are polled in a random order, so one connection does not try each order.
+    #[tokio::test(start_paused = true)]
+    async fn a_ping_is_answered_even_as_the_first_frame() {
+        for _ in 0..100 {
+            let (mut client, _pipe, _) = connect();
+            client.write_all(&masked(0x89, b"hi")).await.unwrap();
+            let answer = client.read_u32().await.unwrap();
+            assert_eq!(answer.to_be_bytes(), *b"\x8a\x02hi");
+        }
     }
 }
