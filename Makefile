@@ -69,7 +69,7 @@ fuzz: ## look for bytes that break the AMQP decoders and engine (SECONDS_EACH=30
 	@scripts/fuzz.sh $(SECONDS_EACH)
 
 bench: ## measure side by side with other brokers; the table goes to benches/README.md
-	@$(SETUP) build nodes servers
+	@$(SETUP) build nodes tests servers
 	@benches/run.sh
 
 fmt: ## format the code

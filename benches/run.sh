@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures Roost side by side with other brokers on this machine and writes the table into
 # benches/README.md, then prints the figures of uploads, jobs, a large fleet, rate limits, plain MQTT, provisioning,
-# tunnels and routes. Arguments go to the first measurement (--help lists them).
+# the dashboard, tunnels and routes. Arguments go to the first measurement (--help lists them).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,5 +19,6 @@ for fleet in "--devices 1000000" "--devices 30000 --over mqtt" "--scenario messa
   # shellcheck disable=SC2086
   python3 -B benches/fleet.py "$CARGO_TARGET_DIR/release" $fleet || echo "the fleet with $fleet has failed" >&2
 done
+NODE_PATH=$(scripts/node-env.sh api/http/ui) node benches/dashboard.js "$CARGO_TARGET_DIR/release"
 "$(scripts/python-env.sh)" -B benches/tunnels.py "$CARGO_TARGET_DIR/release"
 exec "$(scripts/python-env.sh)" -B benches/routes.py "$CARGO_TARGET_DIR/release"

@@ -81,7 +81,7 @@ pub use report::ReaderProgress;
 pub use roost_partition::KeptLetter;
 pub use roost_partition::{DeadLetterView, PutMode, WaitingMessage, WhichKey};
 pub use routing::EndpointHealth;
-pub use twin::{MOVING_STATUS_REASON, TwinView};
+pub use twin::TwinView;
 
 /// How long a call looks for a leader before it gives up.
 const DEADLINE: Duration = Duration::from_secs(8);

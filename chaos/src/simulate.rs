@@ -6,6 +6,7 @@ use std::num::NonZero;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -16,6 +17,8 @@ use crate::entropy;
 
 /// Runs without end begin at a multiple of this, so that no two of them meet.
 const APART: u64 = 1_000_000;
+
+static FIRST_PANIC: OnceLock<String> = OnceLock::new();
 
 #[derive(Debug, clap::Args)]
 #[command(group(clap::ArgGroup::new("which").required(true).args(["seed", "seeds", "minutes"])))]
@@ -69,20 +72,32 @@ fn one(seed: u64, arguments: &Arguments) -> anyhow::Result<ExitCode> {
     if let Some(bug) = arguments.bug {
         bug.plant();
     }
+    record_first_panic();
     let duration = Duration::from_secs(arguments.seconds);
     let report = match &arguments.disks {
         Some(disks) => simulate(seed, disks, duration)?,
         None => simulate(seed, &Room::make("one")?.path().join("disks"), duration)?,
     };
-    for violation in &report.violations {
+    let violations = report.violations.iter().map(ToString::to_string);
+    let violations = Vec::from_iter(violations.chain(FIRST_PANIC.get().cloned()));
+    for violation in &violations {
         println!("BROKEN {violation}");
     }
     println!("seed {seed}: {} ms of simulated time", report.simulated);
-    Ok(if report.violations.is_empty() {
+    Ok(if violations.is_empty() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     })
+}
+
+/// The runtime catches a task's panic, and the hub may recover from it unnoticed.
+fn record_first_panic() {
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        FIRST_PANIC.get_or_init(|| format!("a task has {panic}"));
+        print(panic);
+    }));
 }
 
 /// On a thread of its own: what a thread has drawn before would show.

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roost_model::document::JobSettings;
-use roost_model::job::{Job, JobId, JobTargets, ShareReport};
+use roost_model::job::{Job, JobId, JobSpec, JobTargets, ShareReport};
 use roost_model::query::Source;
-use roost_model::{ErrorCode, PartitionId, Patch};
+use roost_model::{ErrorCode, PartitionId, Patch, Timestamp};
 use roost_partition::{CatalogCommand, DirectShare, JobRequest};
 use tokio::time::Instant;
 
@@ -36,7 +36,12 @@ impl HubClient {
     pub async fn create_job(&self, id: JobId, draft: JobDraft) -> Result<JobView, HubError> {
         self.context
             .require_documents("has jobs and configurations")?;
-        let spec = self.specify(draft).await?;
+        let start_at = draft.start_at.unwrap_or(Timestamp::NEVER);
+        // Without a start time, the leader sets it: this node's time may be ahead, and the job would wait.
+        let mut spec = JobSpec {
+            start_at,
+            ..self.specify(draft).await?
+        };
         let create = CatalogCommand::Create {
             id,
             spec: Box::new(spec.clone()),
@@ -44,6 +49,9 @@ impl HubClient {
             max_active: self.context.stored::<JobSettings>().max_active_jobs,
         };
         let job = self.change_job(create).await?;
+        if start_at.is_never() {
+            spec.start_at = job.created_at;
+        }
         Ok(JobView { job, spec })
     }
 

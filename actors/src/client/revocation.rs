@@ -4,15 +4,20 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use roost_cluster::{AccessCommand, MetaCommand, MetaOutcome, MetaRejection};
-use roost_model::{ErrorCode, NodeId};
+use roost_model::{ErrorCode, NodeId, PartitionId};
+use tokio::time::Instant;
 
 use super::HubClient;
 use crate::ask;
+use crate::wire::entries::ReadEntries;
 use crate::wire::error::HubError;
 use crate::wire::revocation::{AwaitRevision, RevalidateSessions};
 
 /// How long a node may take to apply a change before it counts as unreachable.
 const DEADLINE: Duration = Duration::from_secs(4);
+const LEADER_DEADLINE: Duration = Duration::from_secs(2);
+/// With one more request, this is less than the minute after which clients give up.
+const LONGEST_REVALIDATION: Duration = Duration::from_secs(45);
 
 impl HubClient {
     /// Changes the hub's policies or authorities.
@@ -35,8 +40,30 @@ impl HubClient {
         self.await_revision_everywhere(revision).await;
         let revalidated = self
             .all_partitions()
-            .map(|partition| self.ask(partition, RevalidateSessions { revision }));
+            .map(|partition| self.revalidate(partition, revision));
         try_join_all(revalidated).await.map(drop)
+    }
+
+    /// Ending a fleet's sessions takes longer than a request may, so this waits for as long as the leader answers reads.
+    async fn revalidate(&self, partition: PartitionId, revision: u64) -> Result<(), HubError> {
+        let give_up = Instant::now() + LONGEST_REVALIDATION;
+        while Instant::now() < give_up {
+            match self.ask(partition, RevalidateSessions { revision }).await {
+                Err(error) if error.is_transient() && self.has_leader(partition).await => {}
+                answer => return answer,
+            }
+        }
+        Err(HubError::unavailable(
+            "the change is stored, and the hub is still ending the sessions that it revokes",
+        ))
+    }
+
+    async fn has_leader(&self, partition: PartitionId) -> bool {
+        let read = ReadEntries(Vec::new());
+        self.context.has_documents()
+            && ask::leader(&self.context, partition, read, LEADER_DEADLINE)
+                .await
+                .is_ok()
     }
 
     /// Has the cluster write a change that has a revision, and gives that.

@@ -7,10 +7,6 @@ use super::HubClient;
 use crate::wire::error::HubError;
 use crate::wire::twin::{ChangeTwin, ReadTwin, TwinChange, TwinRecord, decode_twin};
 
-/// The status reason of a device that provisioning has disabled in order to move it to another hub.
-#[doc(hidden)]
-pub const MOVING_STATUS_REASON: &str = "provisioning: moving to another hub";
-
 /// A twin with its identity's state in the registry.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TwinView {
@@ -71,28 +67,7 @@ impl HubClient {
             identity: identity.clone(),
             change,
         };
-        let updated = view(self.ask(self.home(identity)?, request).await?)?;
-        if self.is_moving(&updated).await? {
-            // The twin may have been copied before this entry, so the change must not be acknowledged.
-            return Err(HubError::unavailable(
-                "the device is moving to another hub: repeat the change there",
-            ));
-        }
-        Ok(updated)
-    }
-
-    async fn is_moving(&self, twin: &TwinView) -> Result<bool, HubError> {
-        if twin.status == Status::Enabled {
-            return Ok(false);
-        }
-        let identity = &twin.record.identity;
-        let reason = if identity.is_module() {
-            let device = Identity::device(identity.device.clone());
-            self.identity(&device).await?.record.status_reason
-        } else {
-            twin.record.status_reason.clone()
-        };
-        Ok(reason.as_deref() == Some(MOVING_STATUS_REASON))
+        view(self.ask(self.home(identity)?, request).await?)
     }
 }
 

@@ -76,16 +76,30 @@ impl DeviceClient {
     /// # Errors
     /// 429001 above a limit, 503001 when the leader is busy.
     pub async fn wait_for_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
+        self.throttle_connect(identity).await?;
+        self.context
+            .newcomer_turn(self.context.home(identity)?)
+            .await
+    }
+
+    /// As [`DeviceClient::wait_for_turn`] for one of many devices on a connection, which a busy leader does not refuse.
+    ///
+    /// # Errors
+    /// 429001 above a limit.
+    pub async fn wait_for_multiplexed_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
+        self.throttle_connect(identity).await?;
+        let partition = self.context.home(identity)?;
+        Ok(self.context.multiplexed_turn(partition).await)
+    }
+
+    async fn throttle_connect(&self, identity: &Identity) -> Result<(), HubError> {
         let demand = Demand {
             class: OperationClass::Connect,
             count: 1,
             identity: Some(identity),
             device: None,
         };
-        self.context.throttle(demand, THROTTLE_TIMEOUT).await?;
-        self.context
-            .newcomer_turn(self.context.home(identity)?)
-            .await
+        Ok(self.context.throttle(demand, THROTTLE_TIMEOUT).await?)
     }
 
     /// As [`DeviceClient::attach`] when the turn has come, with the client's address for the identity's history. It must

@@ -15,6 +15,8 @@ use crate::wire::session::{CloseReason, CloseSession, CloseSessions, EdgeAnswer}
 
 /// Sessions that one entry ends. Applying it takes a few milliseconds.
 pub(super) const BATCH: usize = 512;
+/// Entries of a revocation that are under way at a time. With one, it would only keep pace with the devices that return.
+const REVOKING_ENTRIES: usize = 4;
 /// How long a session's end may take to reach its edge before the leader goes on without.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
 /// Retries are needed because a session may end before its edge has learned of the grant.
@@ -117,13 +119,25 @@ pub(super) async fn revoke_sessions(
     leadership: &Leadership,
     sessions: &[EndedSession],
 ) -> Result<(), Refused> {
-    for batch in sessions.chunks(BATCH) {
-        let count = leadership.detach_all(batch, DetachReason::Revoked).await?;
-        metrics::sessions_revoked(&leadership.context.hub, count);
-        let identity = &batch[0].identity;
-        tracing::info!(%identity, count, "a session is ended: its credential was revoked");
-        let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
-        leadership.close_sessions(batch.to_vec(), reason).await;
+    for round in sessions.chunks(REVOKING_ENTRIES * BATCH) {
+        // All run to their end: a session that is detached must also be closed.
+        let batches = round
+            .chunks(BATCH)
+            .map(|batch| revoke_batch(leadership, batch));
+        join_all(batches)
+            .await
+            .into_iter()
+            .collect::<Result<(), _>>()?;
     }
+    Ok(())
+}
+
+async fn revoke_batch(leadership: &Leadership, batch: &[EndedSession]) -> Result<(), Refused> {
+    let count = leadership.detach_all(batch, DetachReason::Revoked).await?;
+    metrics::sessions_revoked(&leadership.context.hub, count);
+    let identity = &batch[0].identity;
+    tracing::info!(%identity, count, "a session is ended: its credential was revoked");
+    let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
+    leadership.close_sessions(batch.to_vec(), reason).await;
     Ok(())
 }

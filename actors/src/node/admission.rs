@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | attached | subscriptions, twins, new tokens | waits |
 //! | newcomer | attaching, proving a credential | waits behind the attached; refused when the queue is long or slow |
+//! | multiplexed newcomer | attaching on a shared connection | waits without a limit; one window of them at a time is among the newcomers |
 //! | clean-up | detaching | waits |
 
 use std::sync::Arc;
@@ -40,6 +41,7 @@ pub(crate) struct Admission {
 struct Windows {
     attached: Arc<Semaphore>,
     newcomers: Arc<Semaphore>,
+    multiplexed: Arc<Semaphore>,
     cleanup: Arc<Semaphore>,
 }
 
@@ -59,6 +61,7 @@ impl Context {
         let windows = self.admission.windows.entry(partition).or_insert(Windows {
             attached: window(ATTACHED_FACTOR * size),
             newcomers: window(size),
+            multiplexed: window(size),
             cleanup: window(size),
         });
         windows.clone()
@@ -91,12 +94,7 @@ impl Context {
             return Ok(turn);
         }
         if self.admission.waiting.count() < MAX_WAITING {
-            let (windows, _waiting) = (self.windows(partition), self.admission.waiting.join());
-            let turn = async {
-                let turn = wait_for(windows.newcomers).await;
-                drop(wait_for(windows.attached).await);
-                turn
-            };
+            let turn = self.queue_as_newcomer(self.windows(partition));
             if let Ok(turn) = tokio::time::timeout(MAX_WAIT, turn).await {
                 return Ok(turn);
             }
@@ -105,6 +103,21 @@ impl Context {
         Err(HubError::unavailable(
             "the hub is busy with other connections: try again in a few seconds",
         ))
+    }
+
+    /// Waits for a newcomer's turn however long that takes, so the caller must bound its waiters. A gateway attaches a
+    /// refused link again at once, and refusing a fleet's links every second would take all of a node's time.
+    pub(crate) async fn multiplexed_turn(&self, partition: PartitionId) -> Turn {
+        let windows = self.windows(partition);
+        let _queued = wait_for(Arc::clone(&windows.multiplexed)).await;
+        self.queue_as_newcomer(windows).await
+    }
+
+    async fn queue_as_newcomer(&self, windows: Windows) -> Turn {
+        let _waiting = self.admission.waiting.join();
+        let turn = wait_for(windows.newcomers).await;
+        drop(wait_for(windows.attached).await);
+        turn
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::budget::Period;
 use crate::engine::LinkId;
 
 /// All of it, over the links of one connection.
@@ -20,7 +21,7 @@ pub(crate) struct Backlog(Arc<Mutex<State>>);
 struct State {
     bytes: usize,
     /// The links of the deliveries that were released since the last query.
-    done: Vec<LinkId>,
+    done: Vec<(LinkId, Period)>,
 }
 
 /// A delivery that the hub holds. Dropping it releases the delivery, whether its work was finished or cancelled.
@@ -29,18 +30,20 @@ pub(crate) struct Held {
     backlog: Backlog,
     link: LinkId,
     bytes: usize,
+    period: Period,
 }
 
 // === impl Backlog ===
 
 impl Backlog {
     /// Accounts for a delivery of `bytes` that came in on a link.
-    pub(crate) fn hold(&self, link: LinkId, bytes: usize) -> Held {
+    pub(crate) fn hold(&self, link: LinkId, bytes: usize, period: Period) -> Held {
         self.0.lock().bytes += bytes;
         Held {
             backlog: self.clone(),
             link,
             bytes,
+            period,
         }
     }
 
@@ -50,7 +53,7 @@ impl Backlog {
     }
 
     /// The links of those that were done with since this was asked last, each as often as it had some.
-    pub(crate) fn done(&self) -> Vec<LinkId> {
+    pub(crate) fn done(&self) -> Vec<(LinkId, Period)> {
         std::mem::take(&mut self.0.lock().done)
     }
 }
@@ -59,7 +62,7 @@ impl Drop for Held {
     fn drop(&mut self) {
         let mut state = self.backlog.0.lock();
         state.bytes -= self.bytes;
-        state.done.push(self.link);
+        state.done.push((self.link, self.period));
     }
 }
 
@@ -71,18 +74,22 @@ mod tests {
     fn a_delivery_counts_until_its_last_holder_drops_it() {
         let backlog = Backlog::default();
         let (one, other) = (LinkId::for_test(1), LinkId::for_test(2));
+        let period = Period::default();
         let held = [
-            backlog.hold(one, 10),
-            backlog.hold(one, 20),
-            backlog.hold(other, 30),
+            backlog.hold(one, 10, period),
+            backlog.hold(one, 20, period),
+            backlog.hold(other, 30, period),
         ];
         assert_eq!((backlog.bytes(), backlog.done()), (60, vec![]));
         let [first, second, third] = held;
         drop(first);
         drop(third);
-        assert_eq!((backlog.bytes(), backlog.done()), (20, vec![one, other]));
+        assert_eq!(
+            (backlog.bytes(), backlog.done()),
+            (20, vec![(one, period), (other, period)])
+        );
         drop(second);
-        assert_eq!((backlog.bytes(), backlog.done()), (0, vec![one]));
+        assert_eq!((backlog.bytes(), backlog.done()), (0, vec![(one, period)]));
         assert!(backlog.done().is_empty());
     }
 }

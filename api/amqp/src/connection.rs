@@ -39,15 +39,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use roost_edge::{Edge, Protocol, Session, TimeSlice};
 use roost_model::{CertificateChain, Identity};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
+use tokio::task::coop::unconstrained;
 use tokio_util::sync::CancellationToken;
 
 use crate::backlog::Backlog;
+use crate::budget::Share;
 use crate::context::Context;
 use crate::engine::{Engine, Event, LinkId, Progress};
 use crate::grants::{Grants, Renewals};
@@ -68,6 +70,8 @@ const READ: usize = 4 * 1024;
 const MAX_INPUT: usize = 256 * 1024;
 /// Bytes of deliveries that the hub holds; beyond them the socket is not read.
 const MAX_HELD: usize = 32 * 1024 * 1024;
+/// Results that are handled between two writes.
+const MAX_DONE: usize = 128;
 /// How long a client may take to read the last bytes when the node stops. Its devices are detached afterwards.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between revalidations of service links.
@@ -114,6 +118,7 @@ pub(crate) struct Connection {
     orphans: Vec<(Service, ReplyTo, Bytes)>,
     work: FuturesUnordered<Work>,
     backlog: Backlog,
+    share: Share,
     /// Readers with events that the socket had no room for.
     ready: Vec<LinkId>,
     /// Bytes that the engine has given and the socket has not taken.
@@ -146,6 +151,7 @@ impl Connection {
         Connection {
             engine: Engine::new(Arc::clone(&context.engine), now),
             edge: context.edge.pinned(),
+            share: Share::new(Arc::clone(&context.budget), now),
             context,
             peer: peer.address,
             protocol: peer.protocol,
@@ -204,10 +210,12 @@ impl Connection {
             if self.engine.is_finished() {
                 return flush_and_close(writer, &output, limits::CLOSE_TIMEOUT).await;
             }
-            let deadline = self.deadline();
+            let recount = self.share.update(Instant::now());
+            let deadline = recount.into_iter().fold(self.deadline(), Instant::min);
             let may_read = input.len() < MAX_INPUT
                 && output.len() < HIGH_WATER
-                && self.backlog.bytes() < MAX_HELD;
+                && self.backlog.bytes() < MAX_HELD
+                && !self.share.is_exceeded();
             tokio::select! {
                 written = write(&mut writer, &output), if unflushed || !output.is_empty() => match written {
                     Err(_) => return,
@@ -225,10 +233,9 @@ impl Connection {
                         return;
                     }
                 }
-                Some(done) = self.work.next(), if !self.work.is_empty() => {
-                    let began = Instant::now();
-                    self.on_done(done);
-                    slice.spend(began.elapsed()).await;
+                // When the runtime's budget is used up, every ready future would be polled in vain. The slice yields.
+                Some(done) = unconstrained(self.work.next()), if !self.work.is_empty() => {
+                    self.handle_done(done, &mut slice).await;
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
                 // Without a close frame, as if the node had died: whatever error stood in it, some SDKs would
@@ -238,9 +245,22 @@ impl Connection {
         }
     }
 
+    /// Handles a result and those that are ready with it, so that their frames leave in one write.
+    async fn handle_done(&mut self, first: Done, slice: &mut TimeSlice) {
+        let began = Instant::now();
+        self.on_done(first);
+        for _ in 1..MAX_DONE {
+            match unconstrained(self.work.next()).now_or_never() {
+                Some(Some(done)) => self.on_done(done),
+                _ => break,
+            }
+        }
+        slice.spend(began.elapsed()).await;
+    }
+
     /// Handles what the client has sent, as long as there is room for what it leads to.
     async fn handle_events(&mut self, input: &mut BytesMut, slice: &mut TimeSlice) {
-        let mut is_blocked = false;
+        let (mut is_blocked, mut burst) = (false, None);
         while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
             let began = Instant::now();
             self.pump_readers();
@@ -250,6 +270,11 @@ impl Connection {
                 Progress::Blocked => is_blocked = true,
             }
             slice.spend(began.elapsed()).await;
+            if self.connect_queue.take_overflow() && burst.is_none() {
+                burst = Some(Arc::clone(&self.context.attach_burst).lock_owned().await);
+                // Otherwise the runtime would run the connections that hand the lock on before any other task.
+                tokio::task::yield_now().await;
+            }
         }
         if input.is_empty() {
             // An idle connection keeps no buffer.

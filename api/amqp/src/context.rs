@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use roost_edge::Edge;
+use tokio::sync::Mutex;
 
+use crate::budget::Budget;
 use crate::config::AmqpConfig;
 use crate::engine::EngineConfig;
 
@@ -12,6 +14,10 @@ pub(crate) struct Context {
     pub(crate) edge: Edge,
     pub(crate) config: AmqpConfig,
     pub(crate) engine: Arc<EngineConfig>,
+    pub(crate) budget: Arc<Budget>,
+    /// Held by the one connection at a time that reads attaches of devices that have to wait. When a node dies, hundreds of
+    /// gateways bring a thousand each, and the other connections would wait behind them all for a thread.
+    pub(crate) attach_burst: Arc<Mutex<()>>,
 }
 
 impl Context {
@@ -24,6 +30,8 @@ impl Context {
             edge,
             config,
             engine: Arc::new(engine),
+            budget: Arc::default(),
+            attach_burst: Arc::default(),
         }
     }
 }

@@ -63,6 +63,7 @@
 
 mod address;
 mod backlog;
+mod budget;
 pub mod codec;
 mod config;
 mod connection;

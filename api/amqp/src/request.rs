@@ -78,7 +78,7 @@ mod tests {
             MessageId::Uuid([3; 16]),
             MessageId::String("x".into()),
         ] {
-            let held = Backlog::default().hold(LinkId::for_test(0), 0);
+            let held = Backlog::default().hold(LinkId::for_test(0), 0, Default::default());
             let request = Message {
                 properties: Some(Properties {
                     message_id: Some(id.clone()),

@@ -30,6 +30,7 @@ pub struct ConnectRequest {
 #[derive(Debug, Clone, Default)]
 pub struct ConnectOptions {
     pub(crate) auth_chain: Option<String>,
+    pub(crate) is_multiplexed: bool,
 }
 
 /// What a plain MQTT device proves itself with.
@@ -106,6 +107,16 @@ impl ConnectOptions {
     pub fn auth_chain(self, chain: impl Into<String>) -> Self {
         Self {
             auth_chain: Some(chain.into()),
+            ..self
+        }
+    }
+
+    /// Whether the device shares its connection with others. Then it waits for a busy hub instead of being refused.
+    #[must_use]
+    pub fn multiplexed(self, is_multiplexed: bool) -> Self {
+        Self {
+            is_multiplexed,
+            ..self
         }
     }
 }

@@ -95,9 +95,20 @@ pub(crate) async fn next(
 /// # Errors
 /// A twin cannot be written as JSON.
 pub fn export_lines(identities: Vec<ExportedIdentity>) -> Result<Vec<u8>, serde_json::Error> {
+    export_lines_with_logins(identities, BTreeMap::new())
+}
+
+/// As [`export_lines`], with the devices' logins for plain MQTT.
+///
+/// # Errors
+/// A twin cannot be written as JSON.
+pub fn export_lines_with_logins(
+    identities: Vec<ExportedIdentity>,
+    logins: BTreeMap<DeviceId, Login>,
+) -> Result<Vec<u8>, serde_json::Error> {
     lines(
         identities,
-        BTreeMap::new(),
+        logins,
         Contents {
             keys: true,
             twins: true,

@@ -54,7 +54,7 @@ pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub, status_document}
 pub use audit::set_audit_log_full;
 pub use config::HttpConfig;
 pub use dashboard::{DashboardConfig, serve_dashboard};
-pub use export::export_lines;
+pub use export::{export_lines, export_lines_with_logins};
 pub use openapi::openapi;
 pub use probes::{Probes, serve_probes, serve_probes_within};
 pub use server::{ServerHandle, StartError, serve};

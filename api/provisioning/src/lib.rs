@@ -45,7 +45,7 @@ pub use attest::derive_key;
 pub use enrollment::EnrollmentKind;
 pub use error::Error;
 pub use id::{DeviceAddress, check_registration_id, is_provisioning_name};
-pub use operation::resume_registrations;
+pub use operation::{is_reserved_status_reason, resume_registrations};
 pub use reply::Reply;
 pub use service::with_webhook;
 pub use webhook::Webhook;

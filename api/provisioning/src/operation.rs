@@ -17,9 +17,11 @@ mod steps;
 use std::time::Duration;
 
 use roost_edge::Edge;
+use roost_model::feed;
 use tokio::time::Instant;
 
 pub(crate) use self::identity::Placement;
+pub use self::identity::is_reserved_status_reason;
 pub use self::resume::resume_registrations;
 use crate::catalog::Catalog;
 use crate::error::Error;
@@ -104,16 +106,22 @@ pub(crate) async fn store(
         .replace_registration(&after.id, before, Some(after))
         .await?;
     let (hub, id) = (edge.hub_label(), after.id.as_str());
+    let mut record = feed::Operation::new(feed::Category::Provisioning, "register")
+        .with("registrationId", id)
+        .with("status", after.progress.name());
     match &after.progress {
         Progress::Assigning(_) => return Ok(()),
         Progress::Assigned { .. } => tracing::debug!(hub, id, "device registered"),
         Progress::Failed(error) => {
-            tracing::warn!(hub, id, code = %error.code(), "registration failed: {error}")
+            tracing::warn!(hub, id, code = %error.code(), "registration failed: {error}");
+            record = record.failed(error.code(), &error.to_string());
         }
         Progress::Disabled => {
-            tracing::info!(hub, id, "registration refused: the enrollment is disabled")
+            tracing::info!(hub, id, "registration refused: the enrollment is disabled");
+            record = record.because(feed::Severity::Warning, "the enrollment is disabled");
         }
     }
+    edge.client().record(record);
     metrics::finished(edge, after.progress.name());
     Ok(())
 }

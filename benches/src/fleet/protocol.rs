@@ -19,6 +19,8 @@ pub(super) struct Assignment {
     pub(super) role: Role,
     /// The numbers of its devices.
     pub(super) devices: Range<usize>,
+    /// Decides the first node of all its connections. Without it they are spread over the nodes.
+    pub(super) first_turn: Option<usize>,
     pub(super) message_size: usize,
     pub(super) reads_twins: bool,
     /// The credential of nine in ten connections until the first disturbance.

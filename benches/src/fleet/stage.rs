@@ -47,6 +47,7 @@ impl<'a> Stage<'a> {
         let events_before = cluster.events().await?;
         let assignment = Assignment {
             folder: options.data.clone(),
+            first_turn: None,
             role,
             devices: 0..options.devices,
             message_size: options.size,

@@ -51,6 +51,8 @@ impl Workers {
         if assignment.role == Role::Gateways {
             each = each.next_multiple_of(GATEWAY_SIZE);
         }
+        // Bystanders would otherwise wait in their worker, behind the handshakes of those who dial again.
+        let has_own_node = assignment.role == Role::Sockets && processes >= 3;
         let heard = Arc::new(Mutex::new(Heard::default()));
         let mut workers = Vec::new();
         for (index, first) in all.clone().step_by(each).enumerate() {
@@ -69,6 +71,7 @@ impl Workers {
                 &mut input,
                 &Assignment {
                     devices,
+                    first_turn: has_own_node.then_some(index),
                     ..assignment.clone()
                 },
             )

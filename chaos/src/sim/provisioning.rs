@@ -12,7 +12,7 @@ use roost_actors::sink::Confinement;
 use roost_cluster::blocking::InPlace;
 use roost_cluster::{FIRST_UNIT, PartitionHandle, Role};
 use roost_edge::{Credential, Edge};
-use roost_model::kv::{Key, Keyspace};
+use roost_model::kv::{Key, Keyspace, MoveLock};
 use roost_model::{
     ConnectionString, ETag, HubName, Identity, NodeId, Permissions, Precondition, SymmetricKey,
     Timestamp, UnitId, partition_of, sign,
@@ -28,8 +28,8 @@ use super::world::{HUB, PARTITIONS, SECOND_HUB, World};
 
 const SCOPE: &str = "0sim";
 const DEVICE: &str = "pump";
-/// The writes of a change of hubs: six of the registration's row, two of the old identity and two of the new one.
-const WRITES: usize = 10;
+/// The writes of a change of hubs: six of the registration's row, two of the old identity, its lock, and two of the new one.
+const WRITES: usize = 11;
 
 /// A webhook that names the hub in it.
 #[derive(Debug)]
@@ -210,6 +210,9 @@ impl Story {
                         reader.identity(&device()).unwrap().map(|one| one.etag),
                     ),
                 ));
+                if let Some(lock) = reader.entry(&MoveLock::key(&device().device)).unwrap() {
+                    versions.push((*id, (3 + place, Some(lock.etag))));
+                }
                 if hub == FIRST_UNIT {
                     let row = reader
                         .entry(&Key::new(Keyspace::Registration, DEVICE))

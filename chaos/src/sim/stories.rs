@@ -16,6 +16,7 @@ mod refusals;
 mod returning;
 mod routes;
 mod settings;
+mod upgrades;
 
 use std::path::PathBuf;
 use std::sync::Arc;

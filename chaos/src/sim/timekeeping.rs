@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use roost_cluster::TimeSource;
 use roost_model::{Level, NodeId};
@@ -39,6 +40,8 @@ pub(super) struct Timekeeping {
     is_told: bool,
     /// When all that ran knew the time last.
     known_at: u64,
+    /// By how many milliseconds a node's time has been off at most.
+    largest_error: u64,
 }
 
 /// Why a node's time may be wrong, and in which direction.
@@ -96,6 +99,8 @@ impl Timekeeping {
     /// Some nodes do not know the time: they have an excuse, or a promise is broken.
     fn doubt(&mut self, world: &World, off: &[(NodeId, i64)]) {
         let excuse = self.excuse;
+        let errors = off.iter().map(|(_, ahead)| ahead.unsigned_abs());
+        self.largest_error = errors.fold(self.largest_error, u64::max);
         if self.doubts.open().is_none() {
             self.doubts.0.push(self.known_at..u64::MAX);
             let why = excuse.map_or("for no reason", Excuse::why);
@@ -124,6 +129,11 @@ impl Timekeeping {
     /// Periods in which the time was in doubt.
     pub(super) fn doubts(&self) -> &Doubts {
         &self.doubts
+    }
+
+    /// By how much a node's time has been off at most.
+    pub(super) fn largest_error(&self) -> Duration {
+        Duration::from_millis(self.largest_error)
     }
 
     /// Nodes that did not know the time although they had to.

@@ -9,8 +9,9 @@
 use std::collections::BTreeSet;
 
 use roost_model::{Level, NodeId};
+use tokio::time::Instant;
 
-use crate::control::propose::MetaUnavailable;
+use crate::control::propose::{APPLY_TIMEOUT, MetaUnavailable};
 use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
 use crate::shared::{Cluster, Shared};
 
@@ -60,7 +61,14 @@ impl Shared {
             true => Some(level),
             false => self.network.newest_level(node),
         };
-        let asked = require_level(&meta, level, known)?;
+        let mut asked = require_level(&meta, level, known)?;
+        if asked.iter().any(|node| known(*node).is_none()) {
+            // Only a current meta state tells that the node has never started.
+            let caught_up = self.catch_up_on_meta(Instant::now() + APPLY_TIMEOUT).await;
+            let reason = "no majority has confirmed which nodes have started";
+            caught_up.ok_or_else(|| UpgradeError::Unavailable(MetaUnavailable(reason.into())))?;
+            asked = require_level(&self.meta_state(), level, known)?;
+        }
         match self.propose_meta(MetaCommand::Raise { level, asked }).await {
             Ok(MetaOutcome::Rejected(rejection)) => Err(UpgradeError::Rejected(rejection)),
             Ok(_) => {

@@ -4,6 +4,7 @@
 
 use bincode::{Decode, Encode};
 
+use crate::IdentityRecord;
 use crate::etag::ETag;
 use crate::id::DeviceId;
 
@@ -43,6 +44,8 @@ pub enum Keyspace {
     SharedSubscription,
     /// Operators' changes.
     Audit,
+    /// The [locks](MoveLock) of devices that move to another hub. Deleted with their device.
+    MoveLock,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -68,6 +71,29 @@ pub struct Transaction {
     pub conditions: Vec<(Key, Option<ETag>)>,
     /// The new values in order; `None` deletes.
     pub writes: Vec<(Key, Option<Vec<u8>>)>,
+}
+
+/// The entry that makes the twins and modules of a disabled device read-only while they are copied to another hub.
+///
+/// Its value is the time when the device was disabled, so enabling the device releases it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MoveLock {
+    pub key: Key,
+    pub value: Vec<u8>,
+}
+
+impl MoveLock {
+    pub fn key(device: &DeviceId) -> Key {
+        Key::new(Keyspace::MoveLock, device.as_str())
+    }
+
+    /// `None` for an enabled device, which cannot be locked.
+    pub fn of(device: &IdentityRecord) -> Option<Self> {
+        (!device.is_enabled()).then(|| Self {
+            key: Self::key(&device.identity.device),
+            value: device.status_updated_at.0.to_be_bytes().to_vec(),
+        })
+    }
 }
 
 impl Keyspace {

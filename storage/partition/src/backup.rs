@@ -16,6 +16,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore, TableId};
+use roost_model::kv::Keyspace;
+use roost_model::plain::Login;
 use roost_model::{DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Twin};
 
 pub use self::files::BackupFiles;
@@ -24,7 +26,7 @@ use crate::error::{PartitionError, SnapshotError};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
-use crate::table::{self, EVENT, IDENTITY, OF_A_BACKUP, PARTITION, TWIN, event};
+use crate::table::{self, EVENT, IDENTITY, OF_A_BACKUP, PARTITION, TWIN, entry, event};
 use crate::unit;
 
 /// How far a partition's share of a backup has been read.
@@ -243,8 +245,11 @@ impl BackupRow {
         Ok(store.write(batch)?)
     }
 
-    /// Whether it holds the record or the twin of this device, or of one of its modules.
+    /// Whether it holds the record, the twin or the login of this device, or of one of its modules.
     pub fn describes(&self, device: &DeviceId) -> bool {
+        if let Some(key) = self.login_key() {
+            return key == device.as_str().as_bytes();
+        }
         [IDENTITY, TWIN].contains(&self.table)
             && table::identity::device_part(&self.tail) == table::identity::device_key(device)
     }
@@ -272,6 +277,24 @@ impl BackupRow {
             .check()
             .map_err(|error| PartitionError::row("twin", error))?;
         Ok(Some((table::identity::parse_key(&self.tail)?, twin)))
+    }
+
+    /// The login for plain MQTT and whose it is, if it is the row of one.
+    ///
+    /// # Errors
+    /// The row is damaged.
+    pub fn login(&self) -> Result<Option<(DeviceId, Login)>, PartitionError> {
+        let Some(device) = self.login_key() else {
+            return Ok(None);
+        };
+        let device = DeviceId::parse(&String::from_utf8_lossy(device))
+            .map_err(|error| PartitionError::row("login", error))?;
+        Ok(Some((device, entry::decode_own(&self.value)?)))
+    }
+
+    fn login_key(&self) -> Option<&[u8]> {
+        let key = self.tail.strip_prefix(&[entry::TAG, Keyspace::Login as u8]);
+        key.filter(|_| self.table == PARTITION)
     }
 
     /// Decodes everything in it, as the hub will.

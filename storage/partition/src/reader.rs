@@ -141,22 +141,31 @@ impl Reader {
         &self,
         read: impl Fn(&Rows, &PartitionRow) -> Result<T, PartitionError>,
     ) -> Result<T, PartitionError> {
+        let Published {
+            mut prefix,
+            mut row,
+        } = self.shared.published();
         loop {
-            let Published { prefix, row } = self.shared.published();
             let rows = Rows {
                 store: self.store.clone(),
                 prefix,
             };
             let result = read(&rows, &row);
-            let trimmed = match &result {
-                // The stored row goes with the events, the published one comes a moment later.
+            let begin = match &result {
+                // The stored row goes with the events. The published one follows it, unless the replica is gone.
                 Err(PartitionError::EventMissing(_)) => {
-                    PartitionRow::read(&rows, self.id)?.begin != row.begin
+                    PartitionRow::read(&rows, self.id)?.begin.min(row.next)
                 }
-                _ => false,
+                _ => row.begin,
             };
-            if self.shared.published().prefix == prefix && !trimmed {
+            let published = self.shared.published();
+            if published.prefix == prefix && begin <= row.begin {
                 return result;
+            }
+            if published.prefix == prefix && published.row.begin < begin {
+                row.begin = begin;
+            } else {
+                Published { prefix, row } = published;
             }
         }
     }

@@ -73,6 +73,9 @@ pub enum Rejection {
     /// The receiver does not, or no longer, hold what it settles.
     #[error("nothing is locked under this token, or no longer")]
     LockLost,
+    /// The device has a [`roost_model::kv::MoveLock`]. Since level 6.
+    #[error("the device is moving to another hub: repeat the change there")]
+    Moving,
 }
 
 /// Why a record was refused.
@@ -114,6 +117,7 @@ impl Rejection {
             Self::MessageTooLarge => ErrorCode::MessageTooLarge,
             Self::InvalidExpiry => ErrorCode::InvalidMessageExpiryTime,
             Self::LockLost => ErrorCode::DeviceMessageLockLost,
+            Self::Moving => ErrorCode::ServiceUnavailable,
             Self::NoKeys => ErrorCode::InvalidOperation,
             Self::ReasonTooLong | Self::NotForModules | Self::InvalidCheckpoint => {
                 ErrorCode::ArgumentInvalid

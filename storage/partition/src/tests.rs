@@ -11,6 +11,7 @@ mod history;
 mod hub_events;
 mod index_waiters;
 mod indexes;
+mod jobs;
 mod keys;
 mod lanes;
 mod lifecycle;

@@ -158,6 +158,8 @@ class Story:
                 "the allocation webhook failed",
             )
         assert "more than" in self.first.call("GET", "/registrations/pump")["errorMessage"]
+        failures = "/admin/events?from=earliest&category=Provisioning&text=400207"
+        until("the failure in the feed", lambda: self.first.call("GET", failures)["operations"])
 
         # A move that fails gives the old identity back.
         self.first.call("PUT", "/devices/pump", {"deviceId": "pump"})
@@ -183,12 +185,27 @@ class Story:
 
     def writes_during_a_move(self):
         """What the old hub has acknowledged is in the twin that arrives."""
+
+        def patch(name, number):
+            return self.first.request("PATCH", f"/twins/{name}", {"tags": {"n": number}}).ok
+
+        def bulk(name, number):
+            line = {"id": name, "importMode": "updateTwin", "tags": {"n": number}}
+            return self.first.request("POST", "/devices", [line]).ok
+
+        for status in ["enabled", "disabled"]:
+            for change in [patch, bulk]:
+                self.write_while_moving(f"busy-{status}-{change.__name__}", status, change)
+
+    def write_while_moving(self, name, status, change):
         self.assign(self.home)
-        device, acknowledged = self.member("busy"), []
+        device, acknowledged = self.member(name), []
         device.register()
+        identity = self.first.call("GET", f"/devices/{name}")
+        assert self.first.request("PUT", f"/devices/{name}", {**identity, "status": status}, **{"If-Match": "*"}).ok
 
         def write():
-            while self.first.request("PATCH", "/twins/busy", {"tags": {"n": len(acknowledged) + 1}}).ok:
+            while change(name, len(acknowledged) + 1):
                 acknowledged.append(len(acknowledged) + 1)
 
         writer = threading.Thread(target=write)
@@ -197,7 +214,8 @@ class Story:
         self.assign("north.test")
         assert device.register()["substatus"] == "deviceDataMigrated"
         writer.join()
-        assert self.north.call("GET", "/twins/busy")["tags"]["n"] >= acknowledged[-1]
+        assert self.north.call("GET", f"/twins/{name}")["tags"]["n"] >= acknowledged[-1]
+        assert self.status(device) == [None, status]
 
     def disabled_during_a_move(self):
         self.assign(self.home)
@@ -205,9 +223,10 @@ class Story:
         device.register()
 
         def disable():
-            while (self.first.find("/devices/stolen") or {}).get("status") == "enabled":
+            while (read := self.first.find("/devices/stolen") or {}).get("status") == "enabled":
                 pass
-            body = {"deviceId": "stolen", "status": "disabled", "statusReason": "stolen"}
+            # What was read has the status reason of the move.
+            body = {**read, "deviceId": "stolen", "status": "disabled"}
             answers.append(self.first.request("PUT", "/devices/stolen", body, **{"If-Match": "*"}).ok)
 
         operator = threading.Thread(target=disable, daemon=True)

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use roost_model::device_stream::{BridgePath, Side, StreamId, StreamSummary};
 use roost_model::document::TunnelSettings;
+use roost_model::feed::{Category, Operation};
 use roost_model::limits::STREAM_HANDSHAKE_SECONDS;
 use roost_model::{ErrorCode, Identity, KeyFingerprint};
 use tokio::time::Instant;
@@ -65,6 +66,18 @@ impl HubClient {
     /// connect timeout, 504101 when it does not answer, 429001 past a limit of the hub, 409000 before the cluster's
     /// upgrade is finished.
     pub async fn request_stream(&self, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
+        let operation = Operation::new(Category::DeviceStreams, "invoke")
+            .of(&call.target)
+            .with("streamName", &call.name);
+        let answer = self.negotiate_stream(call).await;
+        self.record(match &answer {
+            Ok(ticket) => operation.with("accepted", ticket.is_some()),
+            Err(error) => operation.failed(error.code(), &error.to_string()),
+        });
+        answer
+    }
+
+    async fn negotiate_stream(&self, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
         let (context, begun) = (&self.context, Instant::now());
         self.home(&call.target)?;
         if !self.has_streams() {

@@ -19,6 +19,8 @@ const ASK_DEADLINE: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_secs(1);
 /// Cleaning up has the lowest rank: after each entry it rests so many times as long as that took, up to [`RETRY`].
 const REST: u32 = 3;
+/// It rests so much longer while devices wait to connect. Most of them are those whose sessions it would end.
+const REST_FOR_NEWCOMERS: Duration = Duration::from_secs(4);
 
 /// Detaches those of an edge's sessions that it does not hold. Runs until that is done, or the term ends.
 pub(super) async fn detach_if_lost(
@@ -37,6 +39,9 @@ pub(super) async fn detach_if_lost(
         };
         if batch.len() == BATCH {
             sleep((REST * begun.elapsed()).min(RETRY)).await;
+            if leadership.context.admission.waiting.count() > 0 {
+                sleep(REST_FOR_NEWCOMERS).await;
+            }
         }
     }
     if count > 0 {

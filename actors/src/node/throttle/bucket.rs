@@ -88,6 +88,7 @@ impl Bucket {
     /// how much they would ask for, so they count as more than the limit.
     pub(super) fn end_round(&mut self, others: &[f64], has_waiters: bool, now: Instant) -> u32 {
         self.refill(now);
+        let earlier = self.demand() as f64;
         self.rounds.rotate_left(1);
         self.rounds[ROUNDS - 1] = std::mem::take(&mut self.asked);
         let whole = self.limit.value as f64;
@@ -98,7 +99,9 @@ impl Bucket {
             asked
         };
         self.rate = fair_share(whole, own, others);
-        self.depth = match own + others.iter().sum::<f64>() > whole {
+        // The others' reports are up to a round old. With this round's demand, load that has just moved here would count twice.
+        let settled = if has_waiters { own } else { own.min(earlier) };
+        self.depth = match settled + others.iter().sum::<f64>() > whole {
             true => (self.rate / ROUNDS as f64).max(1.0),
             false => whole,
         };
@@ -163,9 +166,11 @@ mod tests {
         let phases = [
             [Some(900), Some(0), Some(0)],
             [Some(0), Some(900), Some(0)],
+            // The first node ends its rounds first, so it has the oldest reports.
+            [Some(900), Some(0), Some(0)],
             [Some(300), None, Some(600)],
         ];
-        assert_eq!(admitted(&phases), [900; 12]);
+        assert_eq!(admitted(&phases), [900; 16]);
     }
 
     #[test]

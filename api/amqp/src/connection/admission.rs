@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 use roost_model::{Identity, PartitionId};
 
 /// Devices of one partition that connect at a time.
-const MAX_CONNECTING: usize = 128;
+const MAX_CONNECTING: usize = 32;
 
 #[derive(Debug, Default)]
 pub(crate) struct ConnectQueue {
     /// Only partitions with a device that connects or waits.
     partitions: BTreeMap<PartitionId, Partition>,
     last_number: u64,
+    /// Whether a device had to wait since this was last asked.
+    has_overflowed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -27,12 +29,14 @@ impl ConnectQueue {
     /// Adds a device behind the others, and gives the number by which it can be removed.
     pub(crate) fn push(&mut self, partition: PartitionId, identity: Identity) -> u64 {
         self.last_number += 1;
-        self.partitions
-            .entry(partition)
-            .or_default()
-            .waiting
-            .insert(self.last_number, identity);
+        let queue = self.partitions.entry(partition).or_default();
+        queue.waiting.insert(self.last_number, identity);
+        self.has_overflowed |= queue.connecting >= MAX_CONNECTING;
         self.last_number
+    }
+
+    pub(crate) fn take_overflow(&mut self) -> bool {
+        std::mem::take(&mut self.has_overflowed)
     }
 
     /// Removes a device that waits.
@@ -80,6 +84,9 @@ mod tests {
             MAX_CONNECTING
         );
         queue.push(other, device(0));
+        assert!(!queue.take_overflow());
+        queue.push(full, device(999));
+        assert!(queue.take_overflow() && !queue.take_overflow());
         assert_eq!(queue.start_next(other), Some(device(0)));
         queue.remove(full, numbers[MAX_CONNECTING]);
         queue.finish(full);

@@ -50,10 +50,13 @@ impl Connection {
             return Ok(());
         }
         // Refused before the registry is read, so that clients without credentials cannot probe for ids.
-        if matches!(
-            self.grants.credential(&self.edge, &identity).0,
-            Credential::None
-        ) {
+        // A policy's token takes time to verify, so that is left until the device's turn.
+        if !self.grants.has_policies()
+            && matches!(
+                self.grants.credential(&self.edge, &identity).0,
+                Credential::None
+            )
+        {
             return Err(no_credential());
         }
         self.bind_by_address(address_of(&attaching).unwrap_or_default());
@@ -77,6 +80,7 @@ impl Connection {
         let Some(identity) = self.connect_queue.start_next(partition) else {
             return;
         };
+        let mut options = ConnectOptions::default().multiplexed(self.devices.len() > 1);
         let Some(device) = self.devices.get_mut(&identity) else {
             return self.connect_queue.finish(partition);
         };
@@ -89,7 +93,6 @@ impl Connection {
                 .iter()
                 .find_map(|attaching| text(attaching, name))
         };
-        let mut options = ConnectOptions::default();
         if let Some(chain) = named("com.microsoft:auth-chain") {
             options = options.auth_chain(chain);
         }

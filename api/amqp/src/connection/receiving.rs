@@ -27,7 +27,9 @@ impl Connection {
         };
         metrics::received(link.kind.label(), delivery.payload.len());
         link.held += 1;
-        let held = self.backlog.hold(delivery.link, delivery.payload.len());
+        let held = self
+            .backlog
+            .hold(delivery.link, delivery.payload.len(), self.share.take());
         let incoming = match &link.kind {
             Kind::Requests(service) => Incoming::Request(*service),
             Kind::Device(identity, node, Role::Sender) => Incoming::Device(identity.clone(), *node),

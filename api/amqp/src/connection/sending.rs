@@ -23,13 +23,14 @@ impl Connection {
     /// Lets clients go on where the hub is done with what they sent.
     pub(super) fn refill(&mut self) {
         let mut done = self.backlog.done();
-        for id in &done {
+        for (id, period) in &done {
+            self.share.release(*period);
             if let Some(link) = self.links.get_mut(id) {
                 link.held -= 1;
             }
         }
         done.dedup();
-        for id in done {
+        for (id, _) in done {
             let Some(link) = self.links.get(&id) else {
                 continue;
             };

@@ -22,6 +22,7 @@ struct Newcomer {
     protocol: Protocol,
     host: String,
     peer: String,
+    is_multiplexed: bool,
 }
 
 impl Edge {
@@ -69,6 +70,7 @@ impl Edge {
             protocol,
             host: request.host,
             peer: request.peer,
+            is_multiplexed: options.is_multiplexed,
         };
         edge.open_session(newcomer).await
     }
@@ -140,6 +142,7 @@ impl Edge {
             protocol,
             host: self.hub_label().to_owned(),
             peer: options.peer,
+            is_multiplexed: false,
         };
         self.open_session(newcomer).await
     }
@@ -172,6 +175,7 @@ impl Edge {
             protocol: Protocol::Mqtt,
             host: self.hub_label().to_owned(),
             peer: String::new(),
+            is_multiplexed: false,
         };
         if create {
             let (client, parent, child) = (self.client().clone(), parent.clone(), child.clone());
@@ -206,14 +210,20 @@ impl Edge {
             protocol,
             host,
             peer,
+            is_multiplexed,
         } = newcomer;
         let (scope, identity) = (Arc::clone(&self.scope), &options.identity);
         let turn = match scope.devices.free_turn(identity) {
             Some(turn) => turn,
             None => {
                 let (devices, identity) = (scope.devices.clone(), identity.clone());
-                self.unless_given_up(async move { devices.wait_for_turn(&identity).await })
-                    .await?
+                self.unless_given_up(async move {
+                    match is_multiplexed {
+                        true => devices.wait_for_multiplexed_turn(&identity).await,
+                        false => devices.wait_for_turn(&identity).await,
+                    }
+                })
+                .await?
             }
         };
         // On the hub's runtime to its end: a caller that gives up meanwhile leaves no session

@@ -45,7 +45,9 @@ impl DeviceRequest {
     /// than one parent.
     pub(crate) fn check(self, id: &DeviceId) -> Result<DeviceFields, ApiError> {
         same_id("deviceId", self.device_id.as_deref(), id.as_str())?;
-        let status_reason = self.status_reason.filter(|reason| !reason.is_empty());
+        let status_reason = self.status_reason.filter(|reason| {
+            !reason.is_empty() && !roost_provisioning::is_reserved_status_reason(reason)
+        });
         at_most(
             "statusReason",
             status_reason.as_deref(),

@@ -1,12 +1,12 @@
 //! The reads and fenced writes of identities that the steps are made of.
 
-use roost_actors::client::{
-    BulkOperation, IdentityDraft, MOVING_STATUS_REASON, PutMode, TwinDraft,
-};
+use roost_actors::client::{BulkOperation, IdentityDraft, PutMode, TwinDraft};
 use roost_edge::Edge;
+use roost_model::kv::{Entry, MoveLock, Transaction};
 use roost_model::twin::{Object, ObjectRef, SectionChange, SectionJson, StoredSection};
 use roost_model::{
-    ErrorCode, Identity, IdentityRecord, Limits, Patch, Precondition, Status, TwinUpdate,
+    ErrorCode, Identity, IdentityRecord, Limits, PartitionId, Patch, Precondition, Status,
+    TwinUpdate,
 };
 
 use crate::assignment::Assignment;
@@ -18,7 +18,7 @@ use crate::settings::Settings;
 use crate::store::{Row, Store};
 
 /// The status reason of an identity that an operation has disabled.
-pub(super) const LEAVING: &str = MOVING_STATUS_REASON;
+pub(super) const LEAVING: &str = "provisioning: moving to another hub";
 /// The start of the status reason of an identity that an operation has created and not yet enabled.
 const ARRIVING: &str = "provisioning: not yet assigned by operation ";
 
@@ -30,6 +30,12 @@ pub(crate) struct Placement<'a> {
     pub(crate) id: &'a Id,
     pub(crate) row: Option<&'a Row<Registration>>,
     pub(crate) operation: &'a Operation,
+}
+
+/// Whether a status reason says that an operation has disabled the identity, and will enable it. An operator's write must
+/// not carry one, or a device that the operator disables by reading and writing back its identity would be enabled.
+pub fn is_reserved_status_reason(reason: &str) -> bool {
+    reason == LEAVING || reason.starts_with(ARRIVING)
 }
 
 pub(super) fn arriving(number: u64) -> String {
@@ -153,6 +159,9 @@ impl Placement<'_> {
             );
             return Err(Error::new(ErrorCode::GenericConflict, cause));
         }
+        if is_locked(hub, record).await? {
+            self.write_lock(hub, record, None).await?;
+        }
         let before = draft_of(record);
         let mut draft = IdentityDraft {
             authentication: Some(proof.authentication(device, &catalog.trust, now)),
@@ -221,15 +230,57 @@ impl Placement<'_> {
         self.write_fenced(to, puts).await
     }
 
+    /// Takes or releases a device's lock. A released one stays as an empty entry, whose entity tag fences late writers.
+    pub(super) async fn write_lock(
+        &self,
+        hub: &Edge,
+        record: &IdentityRecord,
+        lock: Option<MoveLock>,
+    ) -> Result<(), Error> {
+        let (partition, before) = read_lock(hub, record).await?;
+        self.confirm_row().await?;
+        let key = MoveLock::key(&record.identity.device);
+        let transaction = Transaction::default()
+            .expect(key.clone(), before.map(|entry| entry.etag))
+            .put(key, lock.map(|lock| lock.value).unwrap_or_default());
+        hub.client().commit(partition, transaction).await?;
+        Ok(())
+    }
+
     /// Confirms the row, then writes. The operations carry entity tags that were read before the confirmation, so they
     /// fail if another node has run this step or a later one since.
     async fn write_fenced(&self, hub: &Edge, operations: Vec<BulkOperation>) -> Result<(), Error> {
+        self.confirm_row().await?;
+        write(hub, operations).await
+    }
+
+    async fn confirm_row(&self) -> Result<(), Error> {
         let row = Store(self.own).registration(self.id).await?;
         if row.map(|row| row.etag) != self.row.map(|row| row.etag) {
             return Err(Error::changed("registration", self.id.as_str()));
         }
-        write(hub, operations).await
+        Ok(())
     }
+}
+
+async fn read_lock(
+    hub: &Edge,
+    record: &IdentityRecord,
+) -> Result<(PartitionId, Option<Entry>), Error> {
+    let (client, device) = (hub.client(), &record.identity.device);
+    let partition = client.partition_of_name(device.as_str());
+    let mut entries = client
+        .read_entries(partition, vec![MoveLock::key(device)])
+        .await?;
+    Ok((partition, entries.pop().flatten()))
+}
+
+pub(super) async fn is_locked(hub: &Edge, record: &IdentityRecord) -> Result<bool, Error> {
+    let Some(lock) = MoveLock::of(record) else {
+        return Ok(false);
+    };
+    let (_, entry) = read_lock(hub, record).await?;
+    Ok(entry.is_some_and(|entry| entry.value == lock.value))
 }
 
 async fn read(hub: &Edge, identity: &Identity) -> Result<Option<IdentityRecord>, Error> {

@@ -1,8 +1,9 @@
 //! The steps of an operation. Each gives the row that follows it.
 
+use roost_model::kv::MoveLock;
 use roost_model::{IdentityRecord, Status};
 
-use super::identity::{LEAVING, Placement, arriving, copy_of_twin, is_arriving};
+use super::identity::{LEAVING, Placement, arriving, copy_of_twin, is_arriving, is_locked};
 use crate::assignment::Assignment;
 use crate::error::Error;
 use crate::registration::{Operation, Placed, Progress, Registration, Step, Substatus};
@@ -32,9 +33,7 @@ pub(super) async fn run(
             status,
             reason,
         } => Box::pin(enable(placement, *placed, *status, reason.clone())).await,
-        Step::DeleteOld(placed) => Box::pin(delete_old(placement))
-            .await
-            .map(|()| Next::Assigned(*placed)),
+        Step::DeleteOld(placed) => Box::pin(delete_old(placement, *placed)).await,
         Step::RollBack(cause) => {
             let undone = Box::pin(roll_back(placement, row.number)).await;
             undone.map(|()| Next::Failed(cause.clone()))
@@ -95,11 +94,12 @@ async fn allocate(placement: Placement<'_>, call: &WebhookCall) -> Result<Next, 
 async fn disable_old(placement: Placement<'_>) -> Result<Next, Error> {
     // A link that has ended must not cost the device its connection.
     placement.target()?;
-    let Some((hub, old)) = placement.old_identity().await? else {
-        return Ok(Next::Step(Step::Create));
-    };
-    placement.protect_gateway(&hub, &old)?;
-    if old.is_enabled() {
+    while let Some((hub, old)) = placement.old_identity().await? {
+        placement.protect_gateway(&hub, &old)?;
+        if let lock @ Some(_) = MoveLock::of(&old) {
+            placement.write_lock(&hub, &old, lock).await?;
+            break;
+        }
         let reason = Some(LEAVING.to_owned());
         placement
             .set_status(&hub, &old, Status::Disabled, reason)
@@ -197,10 +197,14 @@ fn after_enabling(placement: Placement<'_>, placed: Placed) -> Next {
     }
 }
 
-async fn delete_old(placement: Placement<'_>) -> Result<(), Error> {
+async fn delete_old(placement: Placement<'_>, placed: Placed) -> Result<Next, Error> {
     let Some((hub, old)) = placement.old_identity().await? else {
-        return Ok(());
+        return Ok(Next::Assigned(placed));
     };
+    // An operator has enabled the device since it was locked, so the copy may be out of date.
+    if !is_locked(&hub, &old).await? {
+        return Ok(Next::Step(Step::DisableOld));
+    }
     // An operator may have disabled the device since it was copied. If that happens after this read, the deletion fails.
     if is_disabled_by_operator(&old) {
         let target = placement.target()?;
@@ -213,7 +217,8 @@ async fn delete_old(placement: Placement<'_>) -> Result<(), Error> {
                 .await?;
         }
     }
-    placement.delete(&hub, &old).await
+    placement.delete(&hub, &old).await?;
+    Ok(Next::Assigned(placed))
 }
 
 fn is_disabled_by_operator(record: &IdentityRecord) -> bool {
@@ -227,9 +232,11 @@ async fn roll_back(placement: Placement<'_>, number: u64) -> Result<(), Error> {
     {
         placement.delete(&target, &new).await?;
     }
-    if let Some((hub, old)) = placement.old_identity().await?
-        && old.status_reason.as_deref() == Some(LEAVING)
-    {
+    let Some((hub, old)) = placement.old_identity().await? else {
+        return Ok(());
+    };
+    placement.write_lock(&hub, &old, None).await?;
+    if old.status_reason.as_deref() == Some(LEAVING) {
         placement
             .set_status(&hub, &old, Status::Enabled, None)
             .await?;

@@ -41,7 +41,7 @@ impl<'a> Connection<'a> {
         let (orders, number, count) = (shared.orders(), shared.number(slot), shared.nodes.len());
         let nodes = Vec::from_iter((0..count).filter(|node| orders.avoided != Some(*node)));
         let turn = match ramp.is_some() || attempt == 0 {
-            true => number,
+            true => shared.assignment.first_turn.unwrap_or(number),
             false => number / count + attempt,
         };
         shared.states[slot].set(SlotState {

@@ -122,12 +122,21 @@ fn id(number: u64) -> anyhow::Result<JobId> {
 }
 
 /// Holds counters, records and twins against each other. Fails until every twin job has ended.
-pub(super) async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
+pub(super) async fn audit(
+    hub: &HubClient,
+    shared: &Shared,
+    time_error: Duration,
+) -> anyhow::Result<Vec<String>> {
+    // A job that ended while the time was that far behind is rightly taken for old, and removed.
+    let may_be_removed = time_error.as_secs() >= JobSettings::default().job_history_seconds.into();
     let (fleets, mut breaches) = (shared.fleets.lock().clone(), Vec::new());
-    for (number, fleet) in fleets {
+    'fleets: for (number, fleet) in fleets {
         let mut completed = Vec::new();
         for (job, is_acknowledged) in fleet.jobs {
             let Some(view) = hub.job(&id(job)?).await? else {
+                if may_be_removed {
+                    continue 'fleets;
+                }
                 breaches.extend(is_acknowledged.then(|| format!("job {job} is gone")));
                 continue;
             };

@@ -24,9 +24,14 @@ impl Workload {
         };
         let last = Arc::new(Mutex::new(Err("no answer".to_owned())));
         let (filled, shared) = (Arc::clone(&last), Arc::clone(&self.shared));
+        // Where clocks may be wrong together, jobs are kept for ever.
+        let time_error = match world.conditions.clocks_together {
+            true => Duration::ZERO,
+            false => world.timekeeping.largest_error(),
+        };
         node.spawn(async move {
             while filled.lock().is_err() {
-                let found = audit(&services.system.hub(), &shared).await;
+                let found = audit(&services.system.hub(), &shared, time_error).await;
                 *filled.lock() =
                     found.map_err(|error| format!("files and jobs cannot be read: {error:#}"));
                 tokio::time::sleep(BACKOFF).await;
@@ -37,8 +42,12 @@ impl Workload {
     }
 }
 
-async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
-    let jobs = jobs::audit(hub, shared).await?.into_iter();
+async fn audit(
+    hub: &HubClient,
+    shared: &Shared,
+    time_error: Duration,
+) -> anyhow::Result<Vec<String>> {
+    let jobs = jobs::audit(hub, shared, time_error).await?.into_iter();
     let files = files::audit(hub, shared).await?.into_iter();
     let jobs = jobs.map(|what| format!("a job has one outcome for each target: {what}"));
     Ok(jobs

@@ -22,7 +22,7 @@ use futures::future::{join_all, try_join_all};
 use roost_engine::GroupId;
 use roost_model::codec::{self, CodecError};
 use roost_model::{NodeId, PartitionId};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::hub::Hub;
 use crate::net::message_kinds;
@@ -34,6 +34,7 @@ use crate::shared::Shared;
 const VERSION: u8 = 1;
 /// A replica that lacks more entries is not waited for: it is new, or was away.
 const MAX_LAG: u64 = 1024;
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Up to where a group's log was committed when its leader was asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -81,6 +82,24 @@ impl Hub {
 // === impl Shared ===
 
 impl Shared {
+    /// Waits until this node's meta state shows everything that was acknowledged before the call. None when no leader
+    /// has confirmed that by `give_up`.
+    pub(crate) async fn catch_up_on_meta(&self, give_up: Instant) -> Option<()> {
+        let attempt = async || {
+            let group = self.meta_group()?;
+            match group.known_leader()? {
+                leader if leader == self.me => group.read_barrier().await.ok(),
+                leader => self.catch_up(leader, vec![group], give_up).await,
+            }
+        };
+        let caught_up = async {
+            while attempt().await.is_none() {
+                sleep(RETRY_DELAY).await;
+            }
+        };
+        timeout_at(give_up, caught_up).await.ok()
+    }
+
     /// Brings replicas to where their common leader says that they must be.
     async fn catch_up(&self, leader: NodeId, groups: Vec<&Group>, give_up: Instant) -> Option<()> {
         let ids: Vec<u32> = groups.iter().map(|group| group.id.0).collect();

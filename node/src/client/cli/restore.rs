@@ -11,6 +11,7 @@ use clap::{ArgGroup, Args};
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
 use roost_http::RestoreOptions;
+use roost_model::plain::Login;
 use roost_model::{DeviceId, HubName, NodeId, Twin, UnitId, identity_key};
 use roost_partition::fork_twin;
 
@@ -169,7 +170,7 @@ impl RestoreArgs {
 
     async fn restore_devices(&self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let identities = self.find_devices()?;
+        let (identities, logins) = self.find_devices()?;
         for device in &self.device {
             let is_there = identities
                 .iter()
@@ -183,7 +184,7 @@ impl RestoreArgs {
             .iter()
             .map(|found| found.record.identity.to_string())
             .collect();
-        let lines = roost_http::export_lines(identities)?;
+        let lines = roost_http::export_lines_with_logins(identities, logins)?;
         let imported = Import::of_lines(client, lines, &self.input.file, Path::new(ERRORS))?
             .run()
             .await?;
@@ -200,8 +201,9 @@ impl RestoreArgs {
         Ok(())
     }
 
-    /// The wanted devices, each before its modules. Their twins' versions jump, as the devices may have seen later ones.
-    fn find_devices(&self) -> anyhow::Result<Vec<ExportedIdentity>> {
+    /// The wanted devices, each before its modules, and their logins. Their twins' versions jump, as the devices may
+    /// have seen later ones.
+    fn find_devices(&self) -> anyhow::Result<(Vec<ExportedIdentity>, BTreeMap<DeviceId, Login>)> {
         let mut wanted = Vec::new();
         self.input.read(|found| {
             match found {
@@ -214,7 +216,7 @@ impl RestoreArgs {
             }
             Ok(())
         })?;
-        let mut identities = BTreeMap::new();
+        let (mut identities, mut logins) = (BTreeMap::new(), BTreeMap::new());
         // A partition's twins come after its identities.
         for (_, row) in wanted {
             if let Some(record) = row.identity()? {
@@ -227,13 +229,15 @@ impl RestoreArgs {
                 identities
                     .entry(identity_key(&identity))
                     .and_modify(|found| found.twin = twin);
+            } else {
+                logins.extend(row.login()?);
             }
         }
         let now = clock::after(Duration::ZERO);
         for found in identities.values_mut() {
             found.twin = Twin::new(fork_twin(&found.twin, now).into())?;
         }
-        Ok(identities.into_values().collect())
+        Ok((identities.into_values().collect(), logins))
     }
 }
 

@@ -28,7 +28,10 @@ impl Job {
         let is_selected = reports.iter().all(|report| report.is_selected);
         let mut next = self.clone();
         match self.phase {
-            JobPhase::Queued if now >= spec.start_at => next.phase = JobPhase::Running,
+            // A job that was due when it was created does not wait for a clock that has been set back since.
+            JobPhase::Queued if now.max(self.created_at) >= spec.start_at => {
+                next.phase = JobPhase::Running
+            }
             JobPhase::Running
                 if is_selected && counts.unfinished() == 0 && !spec.is_continuous() =>
             {

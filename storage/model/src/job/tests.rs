@@ -290,3 +290,17 @@ fn a_record_keeps_the_beginning_of_a_long_answer() {
     let cut = super::MethodResponse::new(200, &vec![b'1'; limit + 1]);
     assert_eq!((cut.is_cut, cut.payload.len()), (true, limit));
 }
+
+#[test]
+fn a_job_that_was_due_starts_although_the_clock_was_set_back() {
+    let Fleet {
+        job, mut spec, now, ..
+    } = Fleet::new(json!({"waves": ["100%"]}), &[1]);
+    let earlier = now.saturating_sub(Duration::from_secs(3600));
+    assert_eq!(
+        job.advance(&spec, &[], earlier).unwrap().phase,
+        JobPhase::Running
+    );
+    spec.start_at = now.saturating_add(TICK);
+    assert_eq!(job.advance(&spec, &[], now), None);
+}

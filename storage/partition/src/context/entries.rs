@@ -1,12 +1,13 @@
 //! Key-value entries, and those that belong to identities.
 
 use bincode::{Decode, Encode};
-use roost_model::kv::{Key, Keyspace};
+use roost_model::kv::{Key, Keyspace, MoveLock};
 use roost_model::plain::Login;
-use roost_model::{DeviceId, IdentityRecord};
+use roost_model::{DeviceId, Identity, IdentityRecord};
 
-use super::Context;
+use super::{Context, Stop};
 use crate::error::PartitionError;
+use crate::rejection::Rejection;
 use crate::table::PARTITION;
 use crate::table::entry::{self, ChildIndex};
 
@@ -94,6 +95,23 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// Fails with [`Rejection::Moving`] if the identity's device has a [`MoveLock`].
+    pub(crate) fn check_not_moving(&self, record: &IdentityRecord) -> Result<(), Stop> {
+        let lock = match record.identity.is_module() {
+            true => {
+                MoveLock::of(&self.existing(&Identity::device(record.identity.device.clone()))?)
+            }
+            false => MoveLock::of(record),
+        };
+        if let Some(MoveLock { key, value }) = lock
+            && let Some(row) = self.tx.get(PARTITION, &entry::tail(&key))?
+            && entry::decode(key, &row)?.value == value
+        {
+            return Err(Rejection::Moving.into());
+        }
+        Ok(())
+    }
+
     /// Deletes the entries of an identity that is being deleted.
     pub(crate) fn delete_entries_of(
         &mut self,
@@ -107,6 +125,7 @@ impl Context<'_> {
         }
         self.reparent(device, &record.parent_scopes, &[])?;
         self.delete_retained_of(device)?;
+        self.delete_entry(&MoveLock::key(device));
         // A device keeps a login, with or without a profile, once it has had one.
         if self
             .entry::<Login>(&entry::key_of_device(Keyspace::Login, device))?

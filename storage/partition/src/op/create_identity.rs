@@ -118,7 +118,8 @@ fn check_module(
     if !plain {
         return Err(Rejection::NotForModules.into());
     }
-    context.existing(&Identity::device(draft.identity.device.clone()))?;
+    let device = context.existing(&Identity::device(draft.identity.device.clone()))?;
+    context.check_not_moving(&device)?;
     if context.identity(&draft.identity)?.is_some() {
         return Err(Rejection::ModuleAlreadyExists.into());
     }

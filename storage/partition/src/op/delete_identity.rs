@@ -34,6 +34,9 @@ impl DeleteIdentity {
         if !self.precondition.allows(Some(record.etag)) {
             return Err(Rejection::PreconditionFailed.into());
         }
+        if record.identity.is_module() {
+            context.check_not_moving(&record)?;
+        }
         let mut ended = Vec::new();
         ended.extend(context.end_session(&mut record, DetachReason::Revoked)?);
         remove(&record, context)?;

@@ -66,9 +66,11 @@ impl PutIdentity {
             Some(twin) => Some(twin.prepare(Some(before.view()), context)?),
             None => None,
         };
-        let exists = context.has_identity(&self.draft.identity)?;
-        if let Some(twin) = twin.as_ref().filter(|_| exists) {
+        if let Some(twin) = &twin
+            && let Some(record) = context.identity(&self.draft.identity)?
+        {
             check_tag(twin, before.view())?;
+            context.check_not_moving(&record)?;
         }
         let mut updated = self.update(context)?;
         if let Some(prepared) = prepared {

@@ -33,6 +33,9 @@ pub enum WhichKey {
 impl RegenerateKeys {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Updated, Stop> {
         let mut record = context.existing(&self.identity)?;
+        if record.identity.is_module() {
+            context.check_not_moving(&record)?;
+        }
         let Authentication::Sas(keys) = record.authentication else {
             return Err(Rejection::NoKeys.into());
         };

@@ -60,6 +60,9 @@ impl UpdateIdentity {
         if !self.precondition.allows(Some(before.etag)) {
             return Err(Rejection::PreconditionFailed.into());
         }
+        if before.identity.is_module() {
+            context.check_not_moving(&before)?;
+        }
         let scopes = self.scopes(&before)?;
         let mut record = IdentityRecord {
             etag: context.row.next_etag(),

@@ -11,8 +11,8 @@ use crate::table;
 
 /// Tags and desired properties together, or neither. Without either it changes nothing.
 ///
-/// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`], [`Rejection::TwinChanged`]
-/// and [`Rejection::TwinTooLarge`].
+/// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`], [`Rejection::TwinChanged`],
+/// [`Rejection::TwinTooLarge`] and [`Rejection::Moving`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct UpdateTwin {
     /// The owner of the twin.
@@ -65,6 +65,7 @@ impl UpdateTwin {
                 desired: None,
             });
         }
+        context.check_not_moving(&record)?;
         let updated = update.apply(&old, context.at, self.limits).map_err(stop)?;
         let twin = table::twin::decode(updated.bytes.into())?;
         let new = twin.view();

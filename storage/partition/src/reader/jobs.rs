@@ -166,7 +166,11 @@ impl Reader {
         most: usize,
         target: impl Fn(&[u8], &[u8]) -> Result<Option<Identity>, PartitionError>,
     ) -> Result<TargetPage, PartitionError> {
-        let from = [after, &[0]].concat().clamp(range.start, range.end.clone());
+        // Not `clamp`, which panics: a range of times ends before its start when the clock has been set back.
+        let from = [after, &[0]]
+            .concat()
+            .max(range.start)
+            .min(range.end.clone());
         let rows = self.job_rows(&(from..range.end), most, |tail, value| {
             Ok((tail.to_vec(), target(tail, value)?))
         })?;

@@ -1,8 +1,12 @@
-use roost_model::twin::{Object, SectionChange, TwinLimits};
-use roost_model::{ConnectionEpoch, ETag, ErrorCode, Precondition, TwinSection};
+use roost_model::kv::{MoveLock, Transaction};
+use roost_model::twin::{Object, SectionChange, TwinLimits, TwinUpdate};
+use roost_model::{ConnectionEpoch, ETag, ErrorCode, Precondition, Status, TwinSection};
 
-use super::support::{Replica, create, id, merge, patch, report, update_twin};
-use crate::{DeleteIdentity, DesiredChange, Outcome, Rejection, ReportTwin, UpdateTwin};
+use super::support::{Replica, create, id, merge, patch, report, update, update_twin};
+use crate::{
+    Command, DeleteIdentity, DesiredChange, EntryCommand, ImportedTwin, Outcome, PutIdentity,
+    PutMode, Rejection, ReportTwin, UpdateIdentity, UpdateTwin,
+};
 
 fn json(replica: &Replica, name: &str, section: TwinSection) -> String {
     let twin = replica.reader().twin(&id(name)).unwrap();
@@ -220,4 +224,69 @@ fn twins_travel_in_a_snapshot() {
         r#"{"o":{"x":[1,2]}}"#
     );
     assert!(matches!(other.run(create("c")), Outcome::Created(_)));
+}
+
+#[test]
+fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled() {
+    let mut replica = Replica::new();
+    let (device, module) = (replica.create("dev"), replica.create("dev/mod"));
+    let set_status = |status| UpdateIdentity {
+        status,
+        precondition: Precondition::None,
+        ..update(&device)
+    };
+    let disabled = replica.update(set_status(Status::Disabled)).record;
+    replica.desire("dev", r#"{"a":1}"#);
+    let lock = MoveLock::of(&disabled).unwrap();
+    replica.run(EntryCommand::Commit(
+        Transaction::default().put(lock.key.clone(), lock.value),
+    ));
+    // An operator may still change the reason.
+    replica.update(UpdateIdentity {
+        status_reason: Some("stolen".to_owned()),
+        ..set_status(Status::Disabled)
+    });
+
+    let tag = |name| UpdateTwin {
+        tags: merge(r#"{"b":2}"#),
+        ..update_twin(name)
+    };
+    let import = PutIdentity {
+        draft: create("dev").draft,
+        replace_authentication: false,
+        mode: PutMode::CreateOrUpdate,
+        precondition: Precondition::None,
+        twin: Some(ImportedTwin {
+            precondition: Precondition::None,
+            update: TwinUpdate {
+                tags: tag("dev").tags,
+                desired: None,
+                reported: None,
+            },
+            limits: tag("dev").limits,
+        }),
+        limits: create("dev").limits,
+    };
+    let delete = |name| DeleteIdentity {
+        identity: id(name),
+        precondition: Precondition::None,
+    };
+    let changes: [Command; 6] = [
+        tag("dev").into(),
+        tag("dev/mod").into(),
+        import.into(),
+        create("dev/other").into(),
+        update(&module).into(),
+        delete("dev/mod").into(),
+    ];
+    for change in changes {
+        assert_eq!(replica.reject(change), Rejection::Moving);
+    }
+
+    replica.update(set_status(Status::Enabled));
+    replica.update(set_status(Status::Disabled));
+    replica.update_twin(tag("dev/mod"));
+    replica.run(delete("dev"));
+    assert_eq!(replica.reader().entry(&lock.key).unwrap(), None);
+    replica.assert_sound();
 }

@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::support::disk::noise;
 use super::support::{PARTITION, Replica};
-use crate::{Partition, TrimEvents, destroy_unit, stored_units};
+use crate::{Partition, PartitionError, TrimEvents, destroy_unit, stored_units};
 
 const EVENT_BYTES: usize = 100_000;
 
@@ -101,6 +101,20 @@ fn retention_frees_a_hubs_space_while_its_neighbours_keep_events_of_the_same_flu
     node.await_disk_bytes_below(2_000_000);
     assert_has_its_one_event(&mut node, 0);
     assert_has_its_one_event(&mut node, 2);
+}
+
+#[test]
+fn a_reader_that_outlives_its_hub_fails() {
+    let mut node = Replica::new();
+    fill(&mut node, 1, 2);
+    node.run(TrimEvents {
+        before: SequenceNumber(1),
+    });
+    let reader = node.reader();
+    assert_eq!(reader.bounds().begin, SequenceNumber(1));
+    destroy_unit(&node.store, UnitId(1)).unwrap();
+    let oldest = reader.oldest_enqueued_at();
+    assert!(matches!(oldest, Err(PartitionError::EventMissing(_))));
 }
 
 #[test]

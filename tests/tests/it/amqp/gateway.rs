@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 use crate::fixture::{RawAmqp, file, node, owner};
 
 const DEVICES: usize = 2_000;
-/// Devices that something is done for at once: as many tokens may be under way.
-const AT_ONCE: usize = 32;
+/// Devices that something is done for at once: `$cbs` always has so much credit, three quarters of its window.
+const AT_ONCE: usize = 24;
 /// Identities in one bulk call.
 const BULK: usize = 100;
 /// The link of the first device; the others follow.

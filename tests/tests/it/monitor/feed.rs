@@ -228,6 +228,34 @@ async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
     records(&second, "/admin/events?from=earliest&device=pump", 1).await;
     assert_eq!(get(&second, all).await["operations"], json!([]));
     assert_eq!(get(&second, "/admin/overview").await["connectedDevices"], 0);
+    operator
+        .run(&["hub", "delete", "second.test", "--yes"])
+        .await
+        .unwrap();
+    // Changes are recorded in order, so the deletion would be there by now.
+    hub.device("after").await;
+    records(&hub.owner(), "/admin/events?from=earliest&device=after", 1).await;
+    let named = get(&hub.owner(), "/admin/events?from=earliest&text=second.test").await;
+    assert_eq!(named["operations"], json!([]));
+
+    println!("a request for a stream is recorded with its answer");
+    let request = hub.request(Method::POST, "/twins/after/streams/ssh");
+    assert_eq!(
+        request
+            .header("iothub-streaming-connect-timeout-in-seconds", "0")
+            .send()
+            .await
+            .unwrap()
+            .status(),
+        404
+    );
+    let streams = records(
+        &hub.owner(),
+        "/admin/events?from=earliest&category=DeviceStreams",
+        1,
+    )
+    .await;
+    assert_eq!(streams[0]["code"], 404_103);
     let first = get(&hub.owner(), "/admin/events?from=earliest")
         .await
         .to_string();

@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures::future::join_all;
 use reqwest::{Method, Response};
 use roost_chaos::harness::{ServiceClient, until};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     attach, client_with, column, connection_string_in, get, get_when, policy, post, roost, send,
@@ -200,6 +200,24 @@ async fn an_owner_cannot_raise_or_switch_off_the_operators_ceiling() {
     roost(&hub, "hub set throttle.mode=count").await;
     until_limited(&hub, "telemetry_per_second", 2).await;
     assert_eq!(flood(&hub.owner(), &lamp).await, 429_001);
+
+    println!("a batch that does not fit into the day's quota is refused as a whole");
+    roost(
+        &hub,
+        "hub set throttle.mode=enforce throttle.daily_messages=100",
+    )
+    .await;
+    let batch = lamp
+        .post(&hub.owner())
+        .header("Content-Type", "application/vnd.microsoft.iothub.json")
+        .body(json!(vec![json!({"body": "eA=="}); 101]).to_string());
+    let refused = until("the quota", SOON, async || {
+        match error_code(batch.try_clone().unwrap().send().await.unwrap()).await {
+            403_002 => Ok(()),
+            code => Err(code.to_string()),
+        }
+    });
+    refused.await.unwrap();
 
     println!("another hub is not limited");
     let second = client_with(&hub, connection_string_in(&created));

@@ -110,6 +110,10 @@ def logins_profiles_and_retained_messages_survive_restart_and_restore(hub):
     check("owner")
     backup = hub.folder / "hub.backup"
     hub.run("backup", backup, "--no-events")
+    hub.run("device", "delete", "owner")
+    hub.client("owner", connack=0x86)
+    hub.run("restore", backup, "--device", "owner")
+    hub.client("owner").publish("own/live", "back")
     hub.run("cluster", "key")
     hub.run("restore", backup, "--cluster", "--name", "restored.local")
     check("owner@restored.local")

@@ -13,7 +13,8 @@ use crate::table::job::{self, Kind};
 /// Each may be applied twice. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum CatalogCommand {
-    /// Refused if another job has the id, or `max_active` have not ended.
+    /// Refused if another job has the id, or `max_active` have not ended. A start time of
+    /// [`NEVER`](roost_model::Timestamp::NEVER) becomes the entry's time.
     Create {
         id: JobId,
         spec: Box<JobSpec>,
@@ -53,7 +54,7 @@ impl CatalogCommand {
                 spec,
                 partitions,
                 max_active,
-            } => create(context, id, &spec, partitions, max_active),
+            } => create(context, id, *spec, partitions, max_active),
             Self::Control(id, request) => control(context, &id, request),
             Self::Advance(next) => {
                 let stored: Option<Job> = context.job_row(&Kind::Job.of(&next.id))?;
@@ -96,7 +97,7 @@ impl CatalogCommand {
 fn create(
     context: &mut Context<'_>,
     id: JobId,
-    spec: &JobSpec,
+    mut spec: JobSpec,
     partitions: u16,
     max_active: u32,
 ) -> Result<JobOutcome, PartitionError> {
@@ -125,12 +126,15 @@ fn create(
             max_active,
         ));
     }
+    if spec.start_at.is_never() {
+        spec.start_at = context.at;
+    }
     let (number, partitions) = (
         context.row.next_etag().0,
         spec.rollout.as_ref().map(|_| partitions),
     );
     let job = Job::new(id, number, spec.action.kind(), context.at, partitions);
-    context.put_job_row(&Kind::Spec.of(&job.id), spec);
+    context.put_job_row(&Kind::Spec.of(&job.id), &spec);
     context.put_job_row(&Kind::Newest.numbered(!number), &job.id);
     context.put_job(&job);
     Ok(JobOutcome::Job(Box::new(job)))

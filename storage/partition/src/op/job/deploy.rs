@@ -81,13 +81,11 @@ impl DeployModules {
     }
 
     fn check(&self, context: &Context<'_>) -> Result<(), Stop> {
-        if context
-            .existing(&Identity::device(self.device.clone()))?
-            .generation
-            != self.generation
-        {
+        let device = context.existing(&Identity::device(self.device.clone()))?;
+        if device.generation != self.generation {
             return Err(Rejection::DeviceNotFound.into());
         }
+        context.check_not_moving(&device)?;
         let (registry, limits) = self.limits;
         let mut missing = 0;
         for (module, patch) in &self.modules {

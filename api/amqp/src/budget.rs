@@ -1,0 +1,147 @@
+//! Bounds the deliveries that all connections of a node hold together.
+//!
+//! Link credit bounds each device, but a gateway has thousands of links. Above the budget, a connection that holds more than
+//! its share is not read, so the excess waits at the clients.
+//!
+//! Only recent deliveries count. Old ones wait for a partition without a leader, and must not hold up the others.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+const MAX_DELIVERIES: usize = 16_384;
+/// A delivery counts in the period in which it came, and in the next one.
+const PERIOD: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct Budget {
+    deliveries: AtomicUsize,
+    /// Connections that hold any.
+    holders: AtomicUsize,
+}
+
+/// What one connection holds of the budget.
+#[derive(Debug)]
+pub(crate) struct Share {
+    budget: Arc<Budget>,
+    period: Period,
+    period_ends: Instant,
+    current: usize,
+    previous: usize,
+    /// The sum that the budget was last told.
+    reported: usize,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Period(u64);
+
+impl Share {
+    pub(crate) fn new(budget: Arc<Budget>, now: Instant) -> Self {
+        Self {
+            budget,
+            period: Period(0),
+            period_ends: now + PERIOD,
+            current: 0,
+            previous: 0,
+            reported: 0,
+        }
+    }
+
+    /// Counts a delivery, and returns the period with which it is to be released.
+    pub(crate) fn take(&mut self) -> Period {
+        self.current += 1;
+        self.period
+    }
+
+    pub(crate) fn release(&mut self, period: Period) {
+        match self.period.0 - period.0 {
+            0 => self.current -= 1,
+            1 => self.previous -= 1,
+            _ => {}
+        }
+    }
+
+    /// Brings the budget up to date. Returns when to ask again, at the latest, if anything is held.
+    pub(crate) fn update(&mut self, now: Instant) -> Option<Instant> {
+        if now >= self.period_ends {
+            self.previous = std::mem::take(&mut self.current);
+            (self.period, self.period_ends) = (Period(self.period.0 + 1), now + PERIOD);
+        }
+        self.report(self.current + self.previous);
+        (self.reported > 0).then_some(self.period_ends)
+    }
+
+    /// Whether the connection is to wait until some of its deliveries are released.
+    pub(crate) fn is_exceeded(&self) -> bool {
+        let Budget {
+            deliveries,
+            holders,
+        } = &*self.budget;
+        deliveries.load(Relaxed) > MAX_DELIVERIES
+            && self.reported > MAX_DELIVERIES.div_ceil(holders.load(Relaxed).max(1))
+    }
+
+    fn report(&mut self, held: usize) {
+        let before = std::mem::replace(&mut self.reported, held);
+        adjust(&self.budget.deliveries, before, held);
+        adjust(&self.budget.holders, before.min(1), held.min(1));
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.report(0);
+    }
+}
+
+fn adjust(sum: &AtomicUsize, before: usize, now: usize) {
+    if now != before {
+        sum.fetch_add(now.wrapping_sub(before), Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn holding(budget: &Arc<Budget>, count: usize, now: Instant) -> Share {
+        let mut share = Share::new(Arc::clone(budget), now);
+        for _ in 0..count {
+            share.take();
+        }
+        share.update(now);
+        share
+    }
+
+    #[test]
+    fn above_the_budget_only_those_above_their_share_wait() {
+        let (budget, now) = (Arc::default(), Instant::now());
+        let large = holding(&budget, MAX_DELIVERIES, now);
+        assert!(!large.is_exceeded());
+        let small = holding(&budget, 10, now);
+        assert!(large.is_exceeded() && !small.is_exceeded());
+        drop(small);
+        assert!(!large.is_exceeded());
+    }
+
+    #[test]
+    fn deliveries_that_are_stuck_stop_counting() {
+        let (budget, now) = (Arc::default(), Instant::now());
+        let mut share = holding(&budget, MAX_DELIVERIES + 2, now);
+        assert_eq!(share.update(now + PERIOD), Some(now + 2 * PERIOD));
+        share.release(Period(0));
+        share.update(now + PERIOD);
+        assert!(share.is_exceeded());
+        assert_eq!(share.update(now + 2 * PERIOD), None);
+        share.release(Period(0));
+        assert!(!share.is_exceeded());
+        assert_eq!(
+            (
+                budget.deliveries.load(Relaxed),
+                budget.holders.load(Relaxed)
+            ),
+            (0, 0)
+        );
+    }
+}

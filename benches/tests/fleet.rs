@@ -1,0 +1,44 @@
+//! A small fleet behind gateways loses a node. Only what does not depend on the machine's speed is checked.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::process::Command;
+
+use roost_chaos::harness::DevCluster;
+
+#[test]
+fn gateways_return_without_a_refused_link_and_nothing_is_lost() {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fleet");
+    let _cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 64, 1)).unwrap();
+    let run = Command::new(env!("CARGO_BIN_EXE_roost-load"))
+        .args([
+            "fleet",
+            "--devices",
+            "9000",
+            "--rate",
+            "200",
+            "--quick",
+            "--data",
+        ])
+        .arg(&folder)
+        .output()
+        .unwrap();
+    // The run has started the killed node again, so it is no child of the cluster.
+    if let Ok(pid) = std::fs::read_to_string(folder.join("node-3/roost.pid")) {
+        Command::new("kill")
+            .args(["-9", pid.trim()])
+            .status()
+            .unwrap();
+    }
+    let report = String::from_utf8_lossy(&run.stdout) + String::from_utf8_lossy(&run.stderr);
+    for goal in [
+        "all are back",
+        "bystanders thrown out",
+        "without an answer",
+        "messages stored",
+    ] {
+        let is_met = |line: &str| line.starts_with("met") && line.contains(goal);
+        assert!(report.lines().any(is_met), "{goal}: {report}");
+    }
+    assert!(!report.contains("busy"), "{report}");
+}
