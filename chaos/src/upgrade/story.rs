@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use tokio::time::Instant;
 
 use super::routed::Routed;
@@ -26,6 +26,8 @@ const GRACE: Duration = Duration::from_secs(2);
 const BUSY: &str = "were never at the same entry";
 /// Counts the copies of partitions that a node's replicas gave to others.
 const COPIES: &str = "roost_raft_snapshots_sent_total";
+/// How often a node is killed until its copies come from the intended node.
+const COPY_ATTEMPTS: usize = 3;
 
 /// How much is checked between the steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,18 +147,43 @@ impl Story {
         let given = async |fleet: &Fleet| fleet.probes(from)?.metric(COPIES).await;
         self.settles().await?;
         let before = given(&self.fleet).await?;
+        // An election before the node is back may leave the copies to the third node.
+        for _ in 0..COPY_ATTEMPTS {
+            self.returns_too_late(node, from).await?;
+            // A node is ready before all its replicas have caught up.
+            self.settles().await?;
+            if given(&self.fleet).await? > before {
+                return Ok(());
+            }
+        }
+        bail!("node {from} gave no copy to node {node} in {COPY_ATTEMPTS} attempts")
+    }
+
+    /// A leader is killed, and starts again when a partition that node `from` leads has purged what it lacks.
+    async fn returns_too_late(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
         let status = self.fleet.service(node)?.cluster().await?;
         let leads = status.partitions.iter().any(|one| one.leader == Some(node));
         ensure!(leads, "node {node} leads nothing");
         let begin = Instant::now();
         self.fleet.kill(node)?;
-        self.until_out_of_reach(node, from, &ends(&status)).await?;
+        let ends = self.log_ends(node).await?;
+        self.until_out_of_reach(node, from, &ends).await?;
         self.fleet.start(node, 1..=NODES)?;
         let what = format!("node {node} is killed, and needs copies from node {from}");
-        self.ends(what, &[node], begin).await?;
-        let copies = given(&self.fleet).await? - before;
-        ensure!(copies >= 1.0, "node {from} gave no copy to node {node}");
-        Ok(())
+        self.ends(what, &[node], begin).await
+    }
+
+    /// The last entry of each partition at any node but the dead one. That node shares no later entry with them,
+    /// whereas what it reported itself was outdated when it died.
+    async fn log_ends(&self, dead: u64) -> anyhow::Result<BTreeMap<u16, u64>> {
+        let mut ends = BTreeMap::new();
+        for other in (1..=NODES).filter(|id| *id != dead) {
+            for partition in self.fleet.service(other)?.cluster().await?.partitions {
+                let end: &mut u64 = ends.entry(partition.id).or_default();
+                *end = partition.last_log_index.unwrap_or_default().max(*end);
+            }
+        }
+        Ok(ends)
     }
 
     /// Waits until node `from` leads a partition whose log goes on behind `ends` at all nodes but `without`.
@@ -341,13 +368,6 @@ impl Story {
         self.steps.push(step);
         Ok(())
     }
-}
-
-/// The last entry that the answering node has of each partition.
-fn ends(status: &ClusterStatus) -> BTreeMap<u16, u64> {
-    let ends = status.partitions.iter();
-    ends.filter_map(|partition| Some((partition.id, partition.last_log_index?)))
-        .collect()
 }
 
 /// Whether node `leader` leads a partition, and the answering node has nothing of its log up to its former end.
