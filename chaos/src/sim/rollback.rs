@@ -3,14 +3,16 @@
 //!
 //! What was acknowledged between the image and the rollback is lost by design, so this comes after a run's audit.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
 use roost_cluster::{FIRST_UNIT, PartitionHandle, Role};
 use roost_model::{ConnectionEpoch, DeviceId, Identity, NodeId, PartitionId};
-use roost_partition::{Command, Detach, DetachReason};
+use roost_partition::{Command, Detach, DetachReason, Position};
 
 use super::disk::Loss;
 use super::invariant;
@@ -22,6 +24,21 @@ use super::world::{NODES, PARTITIONS, World};
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Either history gets up to so many entries in each partition, so that either can be the longer one.
 const MOST_ENTRIES: u64 = 12;
+
+/// Where the entries of one [`write`] stand in a partition's log.
+#[derive(Debug, Clone, Copy)]
+struct Written {
+    first: Position,
+    last: Position,
+}
+
+impl Written {
+    /// Whether a replica that has applied its log up to `applied` has one of these entries. Entries that have replaced
+    /// them are of a later term.
+    fn is_applied_at(self, applied: Position) -> bool {
+        applied.index >= self.first.index && applied.term <= self.last.term
+    }
+}
 
 /// Whether the cluster has three nodes, all of which stay.
 pub(super) fn is_possible(world: &World) -> bool {
@@ -46,7 +63,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
 
     node(world, rolled_back)?.take_image()?;
     world.crash(away, Loss::Unsynced)?;
-    write(world, &[intact, rolled_back], random)?;
+    let forgotten = write(world, &[intact, rolled_back], random)?;
     let isolation = Fault::Isolate { node: intact };
     match is_isolated {
         true => isolation.install(world)?,
@@ -63,10 +80,12 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     let mut breaches = Vec::new();
     let has_left = world.run_until(STEP_TIMEOUT, |world| {
         // A node that was only cut off cannot know before it hears from the others.
-        if !is_isolated && breaches.is_empty() && is_serving(world, intact) {
-            breaches.push(format!(
-                "node {intact} serves a history that the majority contradicts"
-            ));
+        if !is_isolated && breaches.is_empty() {
+            breaches.extend(serves(world, intact, &forgotten).map(|partition| {
+                format!(
+                    "node {intact} serves a history of partition {partition} that the majority contradicts"
+                )
+            }));
         }
         !world.stays(intact)
     })?;
@@ -91,23 +110,30 @@ fn node(world: &mut World, id: NodeId) -> anyhow::Result<&mut SimNode> {
     world.nodes.get_mut(&id).context("the node has left")
 }
 
-/// Whether a node leads a partition of the first hub, or would show its events to readers. One that has given up
-/// has closed its listeners, although the world ends its process only at the next look.
-fn is_serving(world: &World, id: NodeId) -> bool {
+/// A partition of the first hub in which a node has applied some of `written`, and which it leads or would show to
+/// readers. A replica that crashed before it stored that those entries are committed has not applied them: it serves
+/// what both histories share.
+fn serves(
+    world: &World,
+    id: NodeId,
+    written: &BTreeMap<PartitionId, Written>,
+) -> Option<PartitionId> {
+    // A node that has given up has closed its listeners, although the world ends its process only at the next look.
     let running = world
         .nodes
         .get(&id)
         .filter(|node| node.has_given_up().is_none());
-    let Some(services) = running.and_then(SimNode::services) else {
-        return false;
-    };
+    let services = running.and_then(SimNode::services)?;
     let hub = services.system.unit();
-    hub.partitions().iter().any(|replica| {
-        leadership(replica).is_some()
+    let found = hub.partitions().into_iter().find(|replica| {
+        let is_serving = leadership(replica).is_some()
             || hub
                 .reading_replica(replica.id(), roost_cluster::Fitness::Whole)
-                .is_some()
-    })
+                .is_some();
+        let applied = replica.reader().position();
+        is_serving && applied.is_some_and(|at| written[&replica.id()].is_applied_at(at))
+    });
+    found.map(|replica| replica.id())
 }
 
 fn leadership(replica: &PartitionHandle) -> Option<u64> {
@@ -118,7 +144,12 @@ fn leadership(replica: &PartitionHandle) -> Option<u64> {
 }
 
 /// Has some entries, which change no row, acknowledged in every partition of the first hub.
-fn write(world: &mut World, leaders: &[NodeId], random: &mut Random) -> anyhow::Result<()> {
+fn write(
+    world: &mut World,
+    leaders: &[NodeId],
+    random: &mut Random,
+) -> anyhow::Result<BTreeMap<PartitionId, Written>> {
+    let mut written = BTreeMap::new();
     let nobody = Identity::device(DeviceId::parse("nobody")?);
     // Equal commands in equal terms would make the two histories one.
     let epoch = ConnectionEpoch(world.history().time().now());
@@ -128,6 +159,7 @@ fn write(world: &mut World, leaders: &[NodeId], random: &mut Random) -> anyhow::
             Arc::new(AtomicBool::new(false)),
             Arc::new(AtomicBool::new(false)),
         );
+        let positions = Arc::new(Mutex::new(Vec::new()));
         let is_done = world.run_until(STEP_TIMEOUT, |world| {
             let leader = leaders
                 .iter()
@@ -142,6 +174,7 @@ fn write(world: &mut World, leaders: &[NodeId], random: &mut Random) -> anyhow::
                 is_writing.store(true, Ordering::Relaxed);
                 let (is_writing, is_written, identity) =
                     (is_writing.clone(), is_written.clone(), nobody.clone());
+                let positions = positions.clone();
                 node.spawn(async move {
                     let command = Command::Detach(Detach {
                         identity,
@@ -152,16 +185,19 @@ fn write(world: &mut World, leaders: &[NodeId], random: &mut Random) -> anyhow::
                         if replica.propose(term, command.clone()).await.is_err() {
                             return is_writing.store(false, Ordering::Relaxed);
                         }
+                        positions.lock().extend(replica.reader().position());
                     }
                     is_written.store(true, Ordering::Relaxed);
                 });
             }
             is_written.load(Ordering::Relaxed)
         })?;
-        ensure!(
-            is_done,
-            "nodes {leaders:?} do not write to partition {partition}"
-        );
+        let positions = positions.lock();
+        let (first, last) = (positions.first().zip(positions.last()))
+            .filter(|_| is_done)
+            .with_context(|| format!("nodes {leaders:?} do not write to partition {partition}"))?;
+        let (first, last) = (*first, *last);
+        written.insert(partition, Written { first, last });
     }
-    Ok(())
+    Ok(written)
 }
