@@ -130,14 +130,15 @@ pub(super) async fn audit(
     // A job that ended while the time was that far behind is rightly taken for old, and removed.
     let may_be_removed = time_error.as_secs() >= JobSettings::default().job_history_seconds.into();
     let (fleets, mut breaches) = (shared.fleets.lock().clone(), Vec::new());
-    'fleets: for (number, fleet) in fleets {
-        let mut completed = Vec::new();
+    for (number, fleet) in fleets {
+        let (mut completed, mut removed) = (Vec::new(), Vec::new());
         for (job, is_acknowledged) in fleet.jobs {
             let Some(view) = hub.job(&id(job)?).await? else {
                 if may_be_removed {
-                    continue 'fleets;
+                    removed.push(job);
+                } else if is_acknowledged {
+                    breaches.push(format!("job {job} is gone"));
                 }
-                breaches.extend(is_acknowledged.then(|| format!("job {job} is gone")));
                 continue;
             };
             ensure!(view.job.has_ended(), "{:?} has not ended", view.job);
@@ -164,7 +165,12 @@ pub(super) async fn audit(
                 Vec::from_iter(own.map(|(job, _)| job)),
                 &twin["properties"]["desired"],
             );
-            if desired["$version"] != own.len() + 1
+            // The records of a removed job are gone, so only the twin tells whether the job reached it.
+            let unrecorded = removed
+                .iter()
+                .filter(|job| desired[format!("j{job}")] == 1)
+                .count();
+            if desired["$version"] != own.len() + unrecorded + 1
                 || own.iter().any(|job| desired[format!("j{job}")] != 1)
             {
                 breaches.push(format!("the jobs {own:?} have completed for {twin}"));
