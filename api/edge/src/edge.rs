@@ -18,7 +18,7 @@ use roost_actors::{ActorSystem, Credential, Hubs, TroubleKind};
 use roost_cluster::Hub;
 use roost_model::feed::{Category, Operation};
 use roost_model::throttle::OperationClass;
-use roost_model::{ErrorCode, HubName, Identity, Limits, Timestamp};
+use roost_model::{ErrorCode, HubName, Identity, Limits, Timestamp, history};
 use tokio::runtime::Handle;
 
 use crate::file_budget::FileBudget;
@@ -231,14 +231,23 @@ impl Edge {
         let edge = self.serving(host)?;
         edge.check_credential(host, &credential)?;
         let devices = edge.scope.devices.clone();
-        let named = identity.clone();
-        let proved =
-            edge.unless_given_up(async move { devices.prove(&identity, credential).await });
-        proved.await.inspect_err(|refusal| {
-            let operation = Operation::new(Category::Connections, "deviceAuthenticate").of(&named);
-            edge.client()
-                .record(operation.failed(refusal.code(), &refusal.to_string()));
-        })
+        edge.unless_given_up(async move { devices.prove(&identity, credential).await })
+            .await
+    }
+
+    /// Records in the feed that a client was not authenticated as the identity that it claimed.
+    pub fn record_failed_authentication(
+        &self,
+        identity: &Identity,
+        protocol: Protocol,
+        peer: &str,
+        refusal: &Refusal,
+    ) {
+        let operation = Operation::new(Category::Connections, "deviceAuthenticate")
+            .of(identity)
+            .via(history::protocol_name(protocol.code()), peer);
+        self.client()
+            .record(operation.failed(refusal.code(), &refusal.to_string()));
     }
 
     /// Authenticates a device without a session before its body is read, so that unauthenticated clients cannot fill

@@ -20,7 +20,7 @@ use crate::json::UnknownFields;
 use crate::params::Params;
 use crate::query::Query;
 use crate::state::{HttpState, Shared};
-use crate::{body, headers, json, offload};
+use crate::{body, certificate, feed, headers, json, offload};
 
 /// How often a request that waits looks whether its caller may still have what comes.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(5);
@@ -198,6 +198,21 @@ impl Call {
             Credential::Sas(_) if self.edge.has_several_hubs() => self.edge.hub().to_string(),
             _ => headers::host(&self.request),
         }
+    }
+
+    /// Authenticates a device by the request's credential. Gives the hub's name as the device wrote it, and the
+    /// credential.
+    pub(crate) async fn admit(
+        &self,
+        identity: &Identity,
+    ) -> Result<(String, Credential), ApiError> {
+        let credential = certificate::credential(&self.request)?;
+        let host = self.device_host(&credential);
+        let admitted = self.edge.admit(identity.clone(), &host, credential.clone());
+        admitted.await.inspect_err(|refusal| {
+            feed::failed_authentication(&self.request, &self.edge, identity, refusal);
+        })?;
+        Ok((host, credential))
     }
 
     pub(crate) fn shutdown(&self) -> &CancellationToken {

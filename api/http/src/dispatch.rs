@@ -8,7 +8,7 @@ use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 use crate::audit::{self, Pending, Record};
 use crate::call::Call;
 use crate::error::ApiError;
-use crate::feed::Running;
+use crate::feed::{self, Running};
 use crate::observe::RouteLabel;
 use crate::params::Params;
 use crate::query::Query;
@@ -247,9 +247,10 @@ async fn is_gateway(request: &HttpRequest, found: &Match, edge: &Edge) -> Result
     let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
     let module = ModuleId::parse("$edgeHub").map_err(ApiError::internal)?;
     let (host, credential) = (edge.hub(), Credential::Sas(token.to_owned()));
-    let admitted = edge.admit(Identity::module(device, module), host.as_str(), credential);
-    admitted
+    let gateway = Identity::module(device, module);
+    edge.admit(gateway.clone(), host.as_str(), credential)
         .await
+        .inspect_err(|refusal| feed::failed_authentication(request, edge, &gateway, refusal))
         .map_err(|refusal| match refusal.code().http_status() {
             404 => refused().because(refusal),
             _ => refusal.into(),

@@ -128,6 +128,7 @@ impl Connection {
         token: String,
         result: Result<Timestamp, Refusal>,
     ) {
+        self.record_failure(&identity, &result);
         let kept = result.and_then(|expires_at| {
             // Others may have come meanwhile.
             self.check_room(&Subject::Device(identity.clone().into()))?;
@@ -137,6 +138,14 @@ impl Connection {
             Ok(())
         });
         self.answer_token(to, accepted, kept);
+    }
+
+    /// Records in the feed that a device's token or password was refused, if it was.
+    pub(super) fn record_failure(&self, identity: &Identity, result: &Result<Timestamp, Refusal>) {
+        if let Err(refusal) = result {
+            self.edge
+                .record_failed_authentication(identity, self.protocol, &self.peer, refusal);
+        }
     }
 
     fn answer_token(&mut self, to: ReplyTo, accepted: i32, result: Result<(), Refusal>) {

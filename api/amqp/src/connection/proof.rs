@@ -96,6 +96,7 @@ impl Connection {
         token: String,
         result: Result<Timestamp, Refusal>,
     ) {
+        self.record_failure(&identity, &result);
         let kept = result.map(|expires_at| self.grants.keep_device(identity, token, expires_at));
         self.authenticated(kept);
     }

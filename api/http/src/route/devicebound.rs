@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpMessage, HttpResponse};
-use roost_edge::{QueueRequest, Receive, Settle};
+use roost_edge::{QueueRequest, Receive, Refusal, Settle};
 use roost_model::limits::DEVICEBOUND_LOCK_RANGE;
-use roost_model::{LockToken, Settlement};
+use roost_model::{ErrorCode, Identity, LockToken, Settlement};
 
 use crate::call::Call;
 use crate::dto::{EnqueuedDocument, ErrorBody, RawBody};
@@ -16,7 +16,7 @@ use crate::message::{
 };
 use crate::respond::Answer;
 use crate::transport::Spelling;
-use crate::{certificate, offload, respond};
+use crate::{certificate, feed, offload, respond};
 
 /// The time for which a device wants to hold a message: a header or a query parameter.
 const HOLD: &str = "iothub-messagelocktimeout";
@@ -86,7 +86,8 @@ pub(crate) async fn get(call: Call) -> Answer {
     let hold = hold(&call)?;
     let request = request(&call, Receive(hold))?;
     let identity = request.identity.clone();
-    match call.edge().receive(request).await? {
+    let received = call.edge().receive(request).await;
+    match received.inspect_err(|refusal| record_refusal(&call, &identity, refusal))? {
         None => respond::nothing(),
         Some(message) => {
             let mut response = HttpResponse::Ok();
@@ -136,8 +137,17 @@ pub(crate) async fn abandon(call: Call) -> Answer {
 async fn settle(call: Call, how: Settlement) -> Answer {
     let lock = lock(&call)?;
     let request = request(&call, Settle { lock, how })?;
-    call.edge().settle(request).await?;
+    let identity = request.identity.clone();
+    let settled = call.edge().settle(request).await;
+    settled.inspect_err(|refusal| record_refusal(&call, &identity, refusal))?;
     respond::nothing()
+}
+
+/// Records a refusal in the feed if it is about the credential.
+fn record_refusal(call: &Call, identity: &Identity, refusal: &Refusal) {
+    if refusal.code().http_status() == 401 || refusal.code() == ErrorCode::DeviceNotFound {
+        feed::failed_authentication(&call.request, call.edge(), identity, refusal);
+    }
 }
 
 /// The parameter `{lock}` of the path.

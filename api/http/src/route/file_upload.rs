@@ -13,8 +13,8 @@ use super::blob::sas_token;
 use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
+use crate::headers;
 use crate::respond::{self, Answer};
-use crate::{certificate, headers};
 
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -119,9 +119,7 @@ pub(crate) async fn finish_named(call: Call) -> Answer {
 }
 
 async fn authenticate(call: &Call) -> Result<DeviceId, ApiError> {
-    let credential = certificate::credential(&call.request)?;
-    let host = call.device_host(&credential);
-    call.edge().admit(call.device()?, &host, credential).await?;
+    call.admit(&call.device()?).await?;
     call.device_id()
 }
 

@@ -6,8 +6,8 @@ use roost_model::job::JobId;
 use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
+use crate::files;
 use crate::respond::{self, Answer};
-use crate::{certificate, files};
 
 /// Gives a new link to a file that a job has handed to the device. Roost's own.
 #[utoipa::path(get, path = "/devices/{id}/jobs/{jobId}/files/{path}", tag = "device", operation_id = "renewDeviceLink",
@@ -35,11 +35,7 @@ pub(crate) async fn module(call: Call) -> Answer {
 }
 
 async fn renew(call: &Call, identity: Identity) -> Answer {
-    let credential = certificate::credential(&call.request)?;
-    let host = call.device_host(&credential);
-    call.edge()
-        .admit(identity.clone(), &host, credential)
-        .await?;
+    call.admit(&identity).await?;
     let job = JobId::parse(call.params.get("jobId"))
         .map_err(|error| ApiError::invalid(error.to_string()))?;
     respond::document(

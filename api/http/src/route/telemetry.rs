@@ -9,7 +9,7 @@ use crate::dto::{ErrorBody, RawBody};
 use crate::error::ApiError;
 use crate::message::{BATCH_CONTENT_TYPE, BatchItem, parse_batch, parse_single};
 use crate::respond::Answer;
-use crate::{certificate, headers, offload, respond};
+use crate::{headers, offload, respond};
 
 /// Sends a message, or a batch of them, as a device.
 ///
@@ -53,11 +53,7 @@ pub(crate) async fn post_module(call: Call) -> Answer {
 }
 
 async fn post(mut call: Call, identity: Identity) -> Answer {
-    let credential = certificate::credential(&call.request)?;
-    let host = call.device_host(&credential);
-    let edge = call.edge();
-    edge.admit(identity.clone(), &host, credential.clone())
-        .await?;
+    let (host, credential) = call.admit(&identity).await?;
     let events = events(&mut call).await?;
     let request = SendRequest {
         identity,

@@ -2,12 +2,15 @@
 
 use reqwest::Method;
 use roost_chaos::harness::ServiceClient;
+use roost_chaos::harness::amqp::Peer;
 use roost_model::ErrorCode;
 use serde_json::{Value, json};
 
 use super::events::EventStream;
-use super::{attach, client_with, column, connection_string_in, get, get_when, policy, roost};
-use crate::fixture::{NOT_AUTHORIZED, OwnHub};
+use super::{
+    attach, client_with, column, connection_string_in, get, get_when, policy, post, roost,
+};
+use crate::fixture::{NOT_AUTHORIZED, OwnHub, SOON};
 
 const CHANGES: &str = "/admin/events?category=Administrative&from=earliest";
 
@@ -263,4 +266,27 @@ async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
         !first.contains("pump") && !first.contains("second.test"),
         "{first}"
     );
+
+    a_wrong_key_is_recorded_with_protocol_and_address(&hub).await;
+}
+
+async fn a_wrong_key_is_recorded_with_protocol_and_address(hub: &OwnHub) {
+    let mut forged = hub.device("forged").await;
+    forged.credential.key = hub.device("genuine").await.credential.key;
+    let (owner, token) = (hub.owner(), forged.credential.token());
+    assert_eq!(post(&owner, &forged, "{}").await.status(), 401);
+    let poll = owner.request(Method::GET, "/devices/forged/messages/deviceBound");
+    let polled = poll.header("Authorization", &token).send().await.unwrap();
+    assert_eq!(polled.status(), 401);
+    let (address, tls) = (hub.node(1).amqp_address(), hub.trust().config());
+    let mut peer = Peer::open(address, tls, SOON.limit).unwrap();
+    assert_eq!(peer.put_token(&token).unwrap(), 401);
+
+    let path = "/admin/events?from=earliest&device=forged&category=Connections";
+    let refusals = records(&owner, path, 3).await;
+    assert_eq!(column(&refusals, "operation"), ["deviceAuthenticate"; 3]);
+    assert_eq!(column(&refusals, "protocol"), ["https", "https", "amqp"]);
+    for peer in column(&refusals, "peer") {
+        assert!(peer.starts_with("127."), "{refusals}");
+    }
 }
