@@ -20,7 +20,7 @@ use crate::json::UnknownFields;
 use crate::params::Params;
 use crate::query::Query;
 use crate::state::{HttpState, Shared};
-use crate::{body, certificate, feed, headers, json, offload};
+use crate::{body, certificate, headers, json, offload};
 
 /// How often a request that waits looks whether its caller may still have what comes.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(5);
@@ -210,7 +210,7 @@ impl Call {
         let host = self.device_host(&credential);
         let admitted = self.edge.admit(identity.clone(), &host, credential.clone());
         admitted.await.inspect_err(|refusal| {
-            feed::failed_authentication(&self.request, &self.edge, identity, refusal);
+            certificate::record_refusal(&self.request, &self.edge, identity, refusal);
         })?;
         Ok((host, credential))
     }

@@ -5,11 +5,12 @@ use std::any::Any;
 use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use actix_web::http::header;
-use roost_edge::Credential;
+use roost_edge::{Credential, Edge, Protocol, Refusal};
 use roost_model::x509::InvalidChain;
-use roost_model::{CertificateChain, ErrorCode};
+use roost_model::{CertificateChain, ErrorCode, Identity};
 
 use crate::error::ApiError;
+use crate::headers::peer;
 use crate::transport::TlsConnection;
 
 /// Kept with the connection.
@@ -30,6 +31,16 @@ pub(crate) fn store_connection_data(connection: &dyn Any, data: &mut Extensions)
 /// The connection's client certificates; none if there are none, or more than the limit.
 pub(crate) fn client_chain(request: &HttpRequest) -> Option<&CertificateChain> {
     request.conn_data::<ClientChain>()?.0.as_ref().ok()
+}
+
+/// Records in the feed that a request's credential was refused for the identity that it claimed.
+pub(crate) fn record_refusal(
+    request: &HttpRequest,
+    edge: &Edge,
+    identity: &Identity,
+    refusal: &Refusal,
+) {
+    edge.record_failed_authentication(identity, Protocol::Https, &peer(request), refusal);
 }
 
 /// A device's credential: the request's token, else the certificate of its connection.

@@ -8,7 +8,7 @@ use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 use crate::audit::{self, Pending, Record};
 use crate::call::Call;
 use crate::error::ApiError;
-use crate::feed::{self, Running};
+use crate::feed::Running;
 use crate::observe::RouteLabel;
 use crate::params::Params;
 use crate::query::Query;
@@ -250,7 +250,7 @@ async fn is_gateway(request: &HttpRequest, found: &Match, edge: &Edge) -> Result
     let gateway = Identity::module(device, module);
     edge.admit(gateway.clone(), host.as_str(), credential)
         .await
-        .inspect_err(|refusal| feed::failed_authentication(request, edge, &gateway, refusal))
+        .inspect_err(|refusal| certificate::record_refusal(request, edge, &gateway, refusal))
         .map_err(|refusal| match refusal.code().http_status() {
             404 => refused().because(refusal),
             _ => refusal.into(),

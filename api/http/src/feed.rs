@@ -1,27 +1,15 @@
-//! Hands back ends' requests and refused devices to the feed of operations. Audited requests reach it through their
-//! audit record.
+//! Hands back ends' requests to the feed of operations. Audited ones reach it through their audit record.
 
 use std::time::Instant;
 
 use actix_web::{HttpMessage, HttpRequest};
-use roost_edge::{Edge, Protocol, Refusal};
-use roost_model::Identity;
+use roost_edge::Edge;
 use roost_monitor::Request;
 
 use crate::audit::Accepted;
 use crate::headers::peer;
 use crate::respond::Answer;
 use crate::router::Match;
-
-/// Records that a request was not authenticated as the identity that it claimed.
-pub(crate) fn failed_authentication(
-    request: &HttpRequest,
-    edge: &Edge,
-    identity: &Identity,
-    refusal: &Refusal,
-) {
-    edge.record_failed_authentication(identity, Protocol::Https, &peer(request), refusal);
-}
 
 /// Marks a request that is recorded only if it fails, such as a refresh of the dashboard.
 #[derive(Debug, Clone, Copy)]

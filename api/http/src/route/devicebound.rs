@@ -16,7 +16,7 @@ use crate::message::{
 };
 use crate::respond::Answer;
 use crate::transport::Spelling;
-use crate::{certificate, feed, offload, respond};
+use crate::{certificate, offload, respond};
 
 /// The time for which a device wants to hold a message: a header or a query parameter.
 const HOLD: &str = "iothub-messagelocktimeout";
@@ -146,7 +146,7 @@ async fn settle(call: Call, how: Settlement) -> Answer {
 /// Records a refusal in the feed if it is about the credential.
 fn record_refusal(call: &Call, identity: &Identity, refusal: &Refusal) {
     if refusal.code().http_status() == 401 || refusal.code() == ErrorCode::DeviceNotFound {
-        feed::failed_authentication(&call.request, call.edge(), identity, refusal);
+        certificate::record_refusal(&call.request, call.edge(), identity, refusal);
     }
 }
 
