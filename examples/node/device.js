@@ -19,13 +19,15 @@ async function sendTemperature(temperature) {
 
 async function followTwin() {
   const twin = await client.getTwin();
-  // Fires with the current properties first, then for each change.
-  twin.on('properties.desired', () => {
-    interval = twin.properties.desired.interval ?? 5;
+  // Fires with the current value first, then for each change.
+  twin.on('properties.desired.interval', (/** @type {number | null} */ desired) => {
+    interval = desired ?? 5;
     twin.properties.reported.update({ interval }, (/** @type {Error=} */ error) => {
       console.log('interval', error ?? interval);
     });
   });
+  // The SDK subscribes only now. Read again, so that no change falls between the two.
+  await twin.get();
 }
 
 function receiveMessages() {

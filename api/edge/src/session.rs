@@ -178,6 +178,11 @@ impl Session {
         Ok(changed.await.map_err(|_| Refusal::stopping())??)
     }
 
+    /// Waits until the changes of [`Session::subscribe`] that have begun are made.
+    pub(crate) async fn wait_for_subscriptions(&self) {
+        drop(self.subscribing.lock().await);
+    }
+
     /// The time of this node.
     pub fn now(&self) -> Timestamp {
         self.scope.devices.now()

@@ -15,11 +15,13 @@ const SMALL: usize = 4 * 1024;
 
 impl Session {
     /// The device's twin as JSON: desired and reported properties with their `$version`, without
-    /// `$metadata` and tags.
+    /// `$metadata` and tags. It is read after the subscriptions that have begun, so a device misses no change if it
+    /// subscribes and reads without waiting in between.
     ///
     /// # Errors
     /// 400027 when the session is over, 503001 without a leader.
     pub async fn twin(&self) -> Result<Vec<u8>, Refusal> {
+        self.wait_for_subscriptions().await;
         let (devices, slot) = self.parts();
         let fetched = self
             .runtime()

@@ -19,6 +19,7 @@ mod policies;
 mod replicas;
 mod rust_client;
 mod silence;
+mod twin;
 mod witness;
 
 use witness::Witness;
