@@ -31,6 +31,12 @@ const LOADS_PER_PAGE = 5;
 const WATCH_SECONDS = 20;
 const SENDERS = 100;
 const LIVE_PAGES = 10;
+// The page itself reports the end of the first frame with content. Polling for it would compete with the page's script.
+const REPORT_FIRST_CONTENT = `new MutationObserver((_, observer) => {
+  if (!document.querySelector("main tbody tr, main .empty:not(.loading)")) return;
+  observer.disconnect();
+  requestAnimationFrame(() => setTimeout(() => console.log("painted " + performance.now())));
+}).observe(document, { attributes: true, childList: true, subtree: true })`;
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), "roost-dashboard-"));
 const data = path.join(folder, "hub");
@@ -46,9 +52,9 @@ const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1]
 /** @type {(page: Page, url: string) => Promise<number>} */
 async function firstContent(page, url) {
   await page.goto("about:blank");
+  const shown = page.waitForEvent("console", (message) => message.text().startsWith("painted "));
   await page.goto(url, { waitUntil: "commit" });
-  const shown = "document.querySelector('main tbody tr, main .empty:not(.loading)') && performance.now()";
-  return Number(await (await page.waitForFunction(shown)).jsonValue());
+  return Number((await shown).text().split(" ")[1]);
 }
 
 /** The share of a core, in percent, that a process uses for a while. @type {(pid: number) => Promise<number>} */
@@ -104,6 +110,7 @@ async function acknowledgements(url, cookie) {
 async function measure(page, [first, , third]) {
   await page.goto(await roost("dashboard"));
   await page.getByText("Connected devices").waitFor();
+  await page.addInitScript(REPORT_FIRST_CONTENT);
   for (const place of PAGES) {
     const times = [];
     while (times.length < LOADS_PER_PAGE) times.push(await firstContent(page, `${first.dashboard}/#/${place}`));
