@@ -6,5 +6,6 @@ pub(crate) mod instance;
 pub(crate) mod log;
 pub(crate) mod owner_socket;
 pub(crate) mod run;
+pub(crate) mod scheduling;
 pub(crate) mod stop_timeouts;
 pub(crate) mod telemetry;

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::daemon::config::NodeConfig;
 use crate::daemon::instance::Instance;
-use crate::daemon::telemetry;
+use crate::daemon::{scheduling, telemetry};
 use crate::policies::Policies;
 use crate::signals::Signals;
 
@@ -62,6 +62,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     metrics::describe();
     let version = env!("CARGO_PKG_VERSION");
     tracing::info!(node = config.cluster.node_id, hub = %config.hub.name, version, "starting");
+    scheduling::apply(&config.node);
 
     let shutdown = CancellationToken::new();
     let state = State::new(recorder);

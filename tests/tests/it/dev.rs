@@ -1,5 +1,6 @@
 //! `roost dev` as a hub for other people's tests: given keys, host name, devices and address, and bad input.
 
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -10,6 +11,24 @@ use tokio::process::{Child, Command};
 
 const KEY: &str = "a2V5LWZvci10ZXN0cy1vbmx5";
 const OTHER_KEY: &str = "YW5vdGhlci1rZXktZm9yLXRlc3Rz";
+const SCHED_BATCH: u32 = 3;
+
+/// The scheduling policies of a process's threads: field 41 of their `stat`, see `proc_pid_stat(5)`.
+fn scheduling_policies(process: u32) -> BTreeSet<u32> {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task")).unwrap();
+    threads
+        .filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("stat")).ok())
+        .map(|stat| {
+            let (_, from_field_3) = stat.rsplit_once(") ").unwrap();
+            from_field_3
+                .split(' ')
+                .nth(41 - 3)
+                .unwrap()
+                .parse()
+                .unwrap()
+        })
+        .collect()
+}
 
 /// An empty folder, and the loopback address of the cluster that is started in it.
 struct Site {
@@ -107,6 +126,7 @@ async fn a_connection_string_that_was_written_beforehand_works_at_every_start() 
             device.contains(&format!(r#""primaryKey":"{OTHER_KEY}""#)),
             "{device}"
         );
+        assert_eq!(scheduling_policies(file.nodes[0].pid), [SCHED_BATCH].into());
         drop((https, owner));
         stop(cluster).await;
     };

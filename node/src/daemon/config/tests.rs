@@ -124,10 +124,12 @@ fn a_variable_that_looks_like_a_number_may_be_text() {
     with_file(EXAMPLE, |jail, file| {
         jail.set_env("ROOST_NODE__ZONE", "01");
         jail.set_env("ROOST_NODE__CONSENSUS_THREADS", "3");
+        jail.set_env("ROOST_NODE__BATCH_SCHEDULING", "false");
         jail.set_env("ROOST_MQTT__PLAINTEXT_LISTEN", "10.0.0.1:1883");
         let config = NodeConfig::load(file).unwrap();
         assert_eq!(config.node.zone.unwrap().to_string(), "01");
         assert_eq!(config.node.consensus_threads.unwrap().get(), 3);
+        assert_eq!(config.node.batch_scheduling, Some(false));
         assert_eq!(config.mqtt.plaintext_listen[0].port(), 1883);
     });
 }
