@@ -1,6 +1,8 @@
 //! One attached session and its end.
 
 pub(crate) mod feature;
+pub(crate) mod middleware;
+mod pipelining;
 mod worker;
 
 use std::cell::{Cell, RefCell};
@@ -22,6 +24,7 @@ use crate::error::{Ending, PacketError};
 use crate::subscriptions::Subscriptions;
 use crate::username::is_node_sdk;
 use feature::FeatureState;
+use pipelining::PendingSubscribes;
 pub(crate) use worker::{Served, Worker};
 
 /// When a session ends, messages that were read get 50 × 100 ms at most to enter the hub's queue.
@@ -36,6 +39,7 @@ pub(crate) struct Connection {
     pub sink: MqttSink,
     /// The client's subscriptions.
     pub subscriptions: Subscriptions,
+    subscribes: PendingSubscribes,
     features: FeatureState,
     /// The user name names the SDK for Node.
     is_node_sdk: bool,
@@ -67,6 +71,7 @@ impl Connection {
             io: connect.io().get_ref(),
             active: Cell::new(true),
             subscriptions,
+            subscribes: PendingSubscribes::default(),
             features: FeatureState::default(),
             is_node_sdk: is_node_sdk(username),
             order: Mutex::new(()),

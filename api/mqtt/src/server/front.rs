@@ -22,8 +22,8 @@ use roost_model::CertificateChain;
 use rustls::PeerIncompatible;
 
 use super::length_guard::LengthGuard;
-use crate::connection::feature::devicebound::TakeAcknowledgements;
 use crate::connection::feature::publish;
+use crate::connection::middleware::Intercept;
 use crate::connection::{Connection, Worker, control};
 use crate::dialect::{Dialect, DialectCodec};
 use crate::handshake::handshake;
@@ -362,7 +362,7 @@ fn mqtt(worker: Rc<Worker>) -> Mqtt {
     let server = v3::MqttServer::<Rc<Slot>, Rc<Connection>, Infallible, _, _, _>::with(publish)
         .protocol(protocol)
         .control(control)
-        .middleware(TakeAcknowledgements)
+        .middleware(Intercept)
         .build(async move |connect| handshake(connect, Rc::clone(&worker)).await);
     Pipeline::new((), server)
 }

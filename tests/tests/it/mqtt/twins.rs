@@ -43,6 +43,38 @@ async fn change(at: usize, device: &TestDevice, method: Method, body: Value) -> 
 }
 
 #[tokio::test]
+async fn requests_do_not_overtake_the_subscriptions_before_them() {
+    let device = TestDevice::create("twin-pipelined").await;
+    let mut connection = device.attach(node(1));
+    let mut bytes = Vec::new();
+    for (id, filter) in (1..).zip(["$iothub/methods/POST/#", DESIRED.0, RESPONSES.0]) {
+        let length = u8::try_from(filter.len()).unwrap();
+        bytes.extend([0x82, length + 5, 0, id, 0, length]);
+        bytes.extend(filter.bytes().chain([0]));
+    }
+    for (topic, payload) in [(format!("{GET}g"), ""), (format!("{REPORT}r"), "no JSON")] {
+        let packet = Publish {
+            qos: 0,
+            ..Publish::new(&topic, payload)
+        };
+        bytes.extend(packet.bytes());
+    }
+    connection.send(&bytes);
+    for _ in 0..3 {
+        assert_eq!(connection.expect_suback(), [0]);
+    }
+    let mut topics = [(); 2].map(|()| connection.expect_publish().0);
+    topics.sort();
+    assert_eq!(
+        topics,
+        [
+            "$iothub/twin/res/200/?$rid=g",
+            "$iothub/twin/res/400/?$rid=r"
+        ]
+    );
+}
+
+#[tokio::test]
 async fn requests_are_answered_on_the_topics_that_sdks_compare() {
     let device = TestDevice::create("twin-topics").await;
     let places = Places::apart(&device).await;

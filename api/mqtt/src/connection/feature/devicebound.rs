@@ -15,7 +15,7 @@ use roost_model::{Channel, Settlement};
 use crate::connection::Connection;
 use crate::filter::Level::{Any, AnyCase};
 use crate::filter::{OutboundTopic, Root};
-pub(crate) use acknowledge::TakeAcknowledgements;
+pub(crate) use acknowledge::acknowledge;
 pub(super) use open_messages::OpenMessages;
 
 /// `devices/{device}[/modules/{module}]/messages/devicebound/{bag}`

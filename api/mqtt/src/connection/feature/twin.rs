@@ -87,6 +87,7 @@ pub(super) async fn on_request(
                 Ok(reporting) => reporting.await,
                 Err(refusal) => Err(refusal),
             };
+            connection.subscribes.wait().await;
             respond_to_report(connection, rid, reported).await;
         }
     }
@@ -95,6 +96,7 @@ pub(super) async fn on_request(
 
 /// Answers a request for the twin.
 async fn get(connection: &Connection, rid: &str) {
+    connection.subscribes.wait().await;
     let answer = match connection.session.twin().await {
         Ok(twin) => TwinResponse::new(200, rid, None, twin),
         Err(refusal) => TwinResponse::refused(connection, rid, &refusal),

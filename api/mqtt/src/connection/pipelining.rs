@@ -1,0 +1,42 @@
+//! SUBSCRIBE packets that later requests must not overtake.
+//!
+//! Small clients subscribe and ask for their twin without waiting for SUBACK. The framework queues each SUBSCRIBE behind
+//! the one before, and handles a PUBLISH at once. The response, or a change of the twin, would then find no subscription.
+
+use std::cell::Cell;
+
+use tokio::sync::Notify;
+
+/// Counts the SUBSCRIBE packets that were read and are not yet in force.
+#[derive(Debug, Default)]
+pub(super) struct PendingSubscribes {
+    count: Cell<u32>,
+    none_left: Notify,
+}
+
+/// One such packet; it is counted until this is dropped.
+pub(super) struct Pending<'a>(&'a PendingSubscribes);
+
+impl PendingSubscribes {
+    pub(super) fn begin(&self) -> Pending<'_> {
+        self.count.set(self.count.get() + 1);
+        Pending(self)
+    }
+
+    /// Waits until none is pending.
+    pub(super) async fn wait(&self) {
+        if self.count.get() > 0 {
+            // Boxed, so that the handlers of other packets do not grow by it.
+            Box::pin(self.none_left.notified()).await;
+        }
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.0.count.set(self.0.count.get() - 1);
+        if self.0.count.get() == 0 {
+            self.0.none_left.notify_waiters();
+        }
+    }
+}
