@@ -58,8 +58,8 @@ pub struct NodeSettings {
     /// Threads for Raft and the links between nodes; half of the cores and at least 2 when absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consensus_threads: Option<NonZeroUsize>,
-    /// Whether the node's threads run under Linux's `SCHED_BATCH`; true when absent. It raises throughput on busy cores.
-    /// Turn it off where other programs keep all cores busy, since the node then waits for their time slices.
+    /// Whether the node's threads run under Linux's `SCHED_BATCH`; false when absent. It raises throughput on busy cores.
+    /// Leave it off where other programs keep all cores busy, since the node then waits for their time slices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch_scheduling: Option<bool>,
 }

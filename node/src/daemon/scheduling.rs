@@ -11,7 +11,7 @@ use roost_cluster::NodeSettings;
 
 /// Applies `node.batch_scheduling`. The node runs on if the kernel refuses.
 pub(crate) fn apply(settings: &NodeSettings) {
-    if settings.batch_scheduling.unwrap_or(true)
+    if settings.batch_scheduling.unwrap_or(false)
         && let Err(error) = use_batch_policy()
     {
         tracing::warn!(%error, "cannot use the scheduling policy SCHED_BATCH; set node.batch_scheduling = false");

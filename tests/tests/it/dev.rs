@@ -60,6 +60,7 @@ impl Site {
             // As in a container without CA certificates.
             .env("SSL_CERT_FILE", "/dev/null")
             .env("SSL_CERT_DIR", &self.folder)
+            .env("ROOST_NODE__BATCH_SCHEDULING", "true")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
