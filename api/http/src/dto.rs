@@ -21,6 +21,7 @@ mod event_stream;
 mod export_line;
 mod extra_members;
 mod feedback;
+#[cfg(test)]
 mod hub;
 mod import_mode;
 mod import_report;
@@ -33,14 +34,17 @@ mod policy_request;
 mod properties;
 mod purge;
 mod query_request;
+#[cfg(test)]
 mod raw_body;
 mod regenerate_keys;
 mod registry_statistics;
 mod service_statistics;
+#[cfg(test)]
 mod twin_document;
 mod twin_request;
 mod waiting_message;
 
+#[cfg(test)]
 pub(crate) use crate::error::ErrorBody;
 pub(crate) use authentication::AuthenticationDocument;
 pub(crate) use authentication_request::{AuthenticationRequest, Wanted};
@@ -58,6 +62,7 @@ pub(crate) use event_stream::{EventStreamDocument, PartitionDocument};
 pub(crate) use export_line::{Contents, ExportLine};
 pub(crate) use extra_members::{ExtraMembers, extra_members};
 pub(crate) use feedback::FeedbackDocument;
+#[cfg(test)]
 pub(crate) use hub::HubSchema;
 pub(crate) use import_mode::ImportMode;
 pub(crate) use import_report::ImportReport;
@@ -70,10 +75,12 @@ pub(crate) use policy_request::check_policy;
 pub(crate) use properties::Properties;
 pub(crate) use purge::PurgeDocument;
 pub(crate) use query_request::QueryRequest;
+#[cfg(test)]
 pub(crate) use raw_body::RawBody;
 pub(crate) use regenerate_keys::{RegenerateKeysRequest, RegenerateKeysResult};
 pub(crate) use registry_statistics::RegistryStatisticsDocument;
 pub(crate) use service_statistics::ServiceStatisticsDocument;
+#[cfg(test)]
 pub(crate) use twin_document::TwinDocumentSchema;
 pub(crate) use twin_request::TwinRequest;
 pub(crate) use waiting_message::{DeadLetterDocument, WaitingMessageDocument};

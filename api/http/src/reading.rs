@@ -8,7 +8,6 @@ use roost_actors::client::{EventPage, HubClient, HubError, ReadFrom, StoredEvent
 use roost_model::limits::DEFAULT_CONSUMER_GROUP;
 use roost_model::{PartitionId, SequenceNumber, Timestamp};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 use crate::query::Query;
@@ -27,7 +26,8 @@ const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'$');
 
 /// The words for where to begin.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Start {
     Earliest,

@@ -52,9 +52,6 @@ mod twin;
 mod twin_query;
 mod web_socket;
 
-use utoipa::OpenApi as _;
-use utoipa::openapi::OpenApi;
-
 pub(crate) use self::row::{Access, Route};
 
 /// The rows of all tables.
@@ -72,7 +69,9 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
 }
 
 /// The OpenAPI operations of all tables, with the schemas that they name.
-pub(crate) fn operations() -> [OpenApi; 7] {
+#[cfg(test)]
+pub(crate) fn operations() -> [utoipa::openapi::OpenApi; 7] {
+    use utoipa::OpenApi as _;
     [
         table::service::Operations::openapi(),
         table::hub::Operations::openapi(),

@@ -2,11 +2,11 @@
 
 use roost_model::Authentication;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// How an identity proves itself. Members that do not apply are null.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Authentication)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Authentication))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct AuthenticationDocument {
     symmetric_key: SymmetricKeyDocument,
@@ -17,8 +17,9 @@ pub(crate) struct AuthenticationDocument {
 }
 
 /// Keys in base64.
-#[derive(Debug, Default, Serialize, ToSchema)]
-#[schema(as = SymmetricKey)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = SymmetricKey))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SymmetricKeyDocument {
     primary_key: Option<String>,
@@ -26,8 +27,9 @@ pub(crate) struct SymmetricKeyDocument {
 }
 
 /// SHA-1 or SHA-256 of the certificate, in hexadecimal.
-#[derive(Debug, Default, Serialize, ToSchema)]
-#[schema(as = X509Thumbprint)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = X509Thumbprint))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ThumbprintDocument {
     primary_thumbprint: Option<String>,

@@ -3,19 +3,19 @@
 use roost_model::text::tidy;
 use roost_model::{Authentication, SymmetricKey, SymmetricKeys, Thumbprints};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
 /// How an identity is to prove itself. Without `type`, the member that has values decides.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[schema(as = AuthenticationUpdate)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = AuthenticationUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct AuthenticationRequest {
     symmetric_key: Option<SymmetricKeyRequest>,
     /// The Node SDK writes the keys a second time under this name.
     #[serde(rename = "SymmetricKey")]
-    #[schema(ignore)]
+    #[cfg_attr(test, schema(ignore))]
     repeated_key: Option<SymmetricKeyRequest>,
     x509_thumbprint: Option<ThumbprintRequest>,
     /// `sas`, `selfSigned`, `certificateAuthority` or `none`.
@@ -24,8 +24,9 @@ pub(crate) struct AuthenticationRequest {
 }
 
 /// Both keys or neither; base64 of 16 to 64 bytes.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[schema(as = SymmetricKeyUpdate)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = SymmetricKeyUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SymmetricKeyRequest {
     primary_key: Option<String>,
@@ -33,8 +34,9 @@ pub(crate) struct SymmetricKeyRequest {
 }
 
 /// At least one; 40 (SHA-1) or 64 (SHA-256) hexadecimal digits.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[schema(as = X509ThumbprintUpdate)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = X509ThumbprintUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ThumbprintRequest {
     primary_thumbprint: Option<String>,

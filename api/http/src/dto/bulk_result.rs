@@ -1,29 +1,30 @@
 //! The answer of `POST /devices`.
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::ErrorBody;
 use crate::error::ApiError;
 
 /// The result of a bulk call. When something failed, it has the members of an error as well.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = BulkRegistryOperationResult)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = BulkRegistryOperationResult))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BulkResult {
     pub(crate) is_successful: bool,
     pub(crate) errors: Vec<BulkError>,
     /// Always empty.
-    #[schema(value_type = Vec<Object>)]
+    #[cfg_attr(test, schema(value_type = Vec<Object>))]
     pub(crate) warnings: [(); 0],
     #[serde(flatten)]
-    #[schema(inline)]
+    #[cfg_attr(test, schema(inline))]
     pub(crate) error: Option<ErrorBody>,
 }
 
 /// An operation that failed.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = DeviceRegistryOperationError)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = DeviceRegistryOperationError))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BulkError {
     pub(crate) device_id: String,

@@ -1,10 +1,10 @@
 //! The member `capabilities` of a device.
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 /// The capabilities of a device.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Capabilities {
     /// It runs the Edge runtime and can be the parent of other devices.

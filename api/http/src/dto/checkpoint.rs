@@ -3,11 +3,11 @@
 use roost_actors::client::Checkpoint;
 use roost_model::PartitionId;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// How far a consumer group has read a partition.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Checkpoint)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Checkpoint))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CheckpointDocument {
     consumer_group: String,

@@ -1,11 +1,11 @@
 //! The body of `PUT` on a checkpoint.
 
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 /// Where a consumer group is to go on.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = CheckpointUpdate)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = CheckpointUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CheckpointRequest {
     /// The last event that is done with; a smaller number than before rewinds.

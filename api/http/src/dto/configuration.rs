@@ -8,11 +8,11 @@ use roost_actors::client::{ConfigurationDraft, ConfigurationView};
 use roost_model::document::{ConfigurationCounts, ContentKind};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ConfigurationRequest {
     /// If it is given, it must be the id in the path.
@@ -27,35 +27,38 @@ pub(crate) struct ConfigurationRequest {
     priority: Option<i32>,
     metrics: Option<ConfigurationMetrics>,
     /// Only in the file of an import job: `delete` deletes it.
-    #[schema(ignore)]
+    #[cfg_attr(test, schema(ignore))]
     pub(crate) import_mode: Option<String>,
 }
 
 /// One of these, with keys such as `properties.desired.interval`.
-#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ConfigurationContent {
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     device_content: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     module_content: Option<Box<RawValue>>,
     /// An IoT Edge deployment: such keys for each module id.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     modules_content: Option<Box<RawValue>>,
 }
 
-#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ConfigurationMetrics {
     #[serde(skip_deserializing)]
     pub(crate) results: BTreeMap<String, u64>,
     pub(crate) queries: Option<BTreeMap<String, String>>,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Configuration)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Configuration))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ConfigurationDocument {
     id: String,

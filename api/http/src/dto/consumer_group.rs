@@ -1,11 +1,11 @@
 //! A consumer group in answers.
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// A consumer group of the event stream.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = ConsumerGroup)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ConsumerGroup))]
 pub(crate) struct ConsumerGroupDocument {
     pub(crate) name: String,
 }

@@ -2,14 +2,14 @@
 
 use roost_actors::client::IdentityView;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::{AuthenticationDocument, Capabilities};
 
 /// A device in the registry. Source: IoT Hub developer guide, identity registry, "Device identity
 /// properties".
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Device)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Device))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DeviceDocument {
     device_id: String,

@@ -7,14 +7,14 @@ use roost_model::limits::{
 use roost_model::text::tidy;
 use roost_model::{DeviceId, ErrorCode, Status};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::{AuthenticationRequest, Capabilities};
 use crate::error::ApiError;
 
 /// A device as a back end wants it. Members that only answers have may be sent along.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[schema(as = DeviceUpdate)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = DeviceUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DeviceRequest {
     /// The id in the path, when given.

@@ -2,11 +2,11 @@
 
 use roost_actors::client::EnqueuedMessage;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// A message that was stored for a device.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = EnqueuedMessage)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = EnqueuedMessage))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EnqueuedDocument {
     /// Unique among the messages of the device.

@@ -6,14 +6,14 @@ use roost_actors::client::StoredEvent;
 use roost_model::{PartitionId, RecordError};
 use serde::Serialize;
 use serde_json::{Map, Value};
-use utoipa::ToSchema;
 
 use super::Properties;
 
 /// One event as a back end reads it. The names of system properties are those of the Event Hubs
 /// side (IoT Hub developer guide, "Read from the built-in endpoint").
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Event)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Event))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EventDocument {
     pub(crate) sequence_number: u64,
@@ -22,10 +22,10 @@ pub(crate) struct EventDocument {
     enqueued_time_utc: String,
     partition: u16,
     /// The system properties; only the message's own properties among them come from the device.
-    #[schema(value_type = std::collections::BTreeMap<String, String>)]
+    #[cfg_attr(test, schema(value_type = std::collections::BTreeMap<String, String>))]
     system_properties: Map<String, Value>,
     /// The application properties; one without a value is null.
-    #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
+    #[cfg_attr(test, schema(value_type = std::collections::BTreeMap<String, Option<String>>))]
     properties: Properties,
     /// Base64.
     body: String,

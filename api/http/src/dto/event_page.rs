@@ -1,13 +1,13 @@
 //! The answer of `GET /messages/events/partitions/{p}`.
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::EventDocument;
 
 /// Some events of one partition, and where to read on.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = EventPage)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = EventPage))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EventPageDocument {
     pub(crate) partition: u16,

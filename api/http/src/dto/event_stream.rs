@@ -3,11 +3,11 @@
 use roost_actors::client::PartitionInfo;
 use roost_model::PartitionId;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// The hub's event stream: partitions and consumer groups.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = EventStream)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = EventStream))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EventStreamDocument {
     pub(crate) hub: String,
@@ -17,8 +17,9 @@ pub(crate) struct EventStreamDocument {
 }
 
 /// The range of events in one partition.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Partition)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Partition))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PartitionDocument {
     partition: u16,

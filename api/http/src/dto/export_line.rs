@@ -5,14 +5,14 @@ use roost_model::Twin;
 use roost_model::plain::{Login, PasswordHash};
 use roost_model::twin::SectionJson;
 use serde::ser::{Serialize, SerializeMap, Serializer};
-use utoipa::ToSchema;
 
 use super::{AuthenticationDocument, Capabilities};
 
 /// A line of `devices.txt`. Source: IoT Hub developer guide, "Import and export device identities in
 /// bulk".
-#[derive(Debug, serde::Serialize, ToSchema)]
-#[schema(as = ExportedDevice)]
+#[derive(Debug, serde::Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ExportedDevice))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ExportLine {
     id: String,
@@ -35,10 +35,10 @@ pub(crate) struct ExportLine {
     /// With the twin only for policies that have ServiceConnect as well.
     #[serde(rename = "twinETag", skip_serializing_if = "Option::is_none")]
     twin_etag: Option<String>,
-    #[schema(value_type = serde_json::Value)]
+    #[cfg_attr(test, schema(value_type = serde_json::Value))]
     #[serde(skip_serializing_if = "Option::is_none")]
     tags: Option<TagsDocument>,
-    #[schema(value_type = serde_json::Value)]
+    #[cfg_attr(test, schema(value_type = serde_json::Value))]
     #[serde(skip_serializing_if = "Option::is_none")]
     properties: Option<PropertiesDocument>,
     /// The login for plain MQTT. Roost's own.
@@ -48,8 +48,9 @@ pub(crate) struct ExportLine {
 
 /// A device's profile and the hashes of its passwords, as `mosquitto_passwd` writes them. `excludeKeys` leaves the
 /// hashes out.
-#[derive(serde::Serialize, serde::Deserialize, ToSchema)]
-#[schema(as = ExportedMqttLogin)]
+#[derive(serde::Serialize, serde::Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ExportedMqttLogin))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct LoginLine {
     pub(super) profile: Option<String>,

@@ -2,12 +2,12 @@
 
 use roost_model::FeedbackRecord;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// The outcome of a message. Source: IoT Hub developer guide, cloud-to-device messages, message
 /// feedback.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = FeedbackRecord)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = FeedbackRecord))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct FeedbackDocument {
     /// `iothub-messageid` of the message, if it had one.

@@ -3,14 +3,14 @@
 use actix_web::web::Bytes;
 use roost_actors::client::ImportProgress;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::LineName;
 use crate::error::ApiError;
 
 /// A line of an import's answer. `progress` comes now and then, `error` for each line that failed,
 /// `result` once, at the end.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(
     tag = "type",
     rename_all = "camelCase",

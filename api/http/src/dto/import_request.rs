@@ -7,7 +7,6 @@ use roost_model::plain::PasswordHash;
 use roost_model::twin::Object;
 use roost_model::{DeviceId, Identity, Limits, ModuleId, Precondition};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::bulk_result::LineName;
 use super::device_request::{DeviceRequest, managed_by};
@@ -17,8 +16,9 @@ use super::{AuthenticationRequest, Capabilities, ImportMode, ImportProperties};
 use crate::error::ApiError;
 
 /// One operation of a bulk call, or one line of `devices.txt`.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[schema(as = ExportImportDevice)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ExportImportDevice))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ImportRequest {
     id: Option<String>,
@@ -44,7 +44,7 @@ pub(crate) struct ImportRequest {
     twin_etag: Option<String>,
     /// The twin's tags: the identity's modes put them in place of those that are there, `updateTwin`
     /// merges them. Absent or null: they stay as they are.
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     tags: Option<Object>,
     /// The twin's properties, likewise.
     properties: Option<ImportProperties>,

@@ -4,7 +4,6 @@ use roost_actors::client::TwinDraft;
 use roost_model::twin::{Object, SectionChange, StoredSection, TwinUpdate, TwinViolation};
 use roost_model::{Limits, Patch, Precondition};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
@@ -16,14 +15,15 @@ pub(super) struct ImportTwin {
 }
 
 /// The properties of a line's twin.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[schema(as = ExportImportProperties)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ExportImportProperties))]
 pub(crate) struct ImportProperties {
     /// With `$metadata` and `$version` as they were exported, or without both.
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     desired: Option<Object>,
     /// Likewise. Not looked at by the modes that change a twin alone.
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     reported: Option<Object>,
 }
 

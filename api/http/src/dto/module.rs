@@ -2,14 +2,14 @@
 
 use roost_actors::client::IdentityView;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::AuthenticationDocument;
 use super::device::connection_state;
 
 /// A module of a device in the registry. It has no status of its own: disable its device.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Module)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Module))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ModuleDocument {
     module_id: String,

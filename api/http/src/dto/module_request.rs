@@ -2,15 +2,15 @@
 
 use roost_model::{DeviceId, ModuleId};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::AuthenticationRequest;
 use super::device_request::{managed_by, same_id};
 use crate::error::ApiError;
 
 /// A module as a back end wants it. Members that only answers have may be sent along.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[schema(as = ModuleUpdate)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ModuleUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ModuleRequest {
     /// The device in the path, when given.

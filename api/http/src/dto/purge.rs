@@ -2,11 +2,11 @@
 
 use roost_model::Identity;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// The result of a purge.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = PurgeMessageQueueResult)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = PurgeMessageQueueResult))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PurgeDocument {
     total_messages_purged: u64,

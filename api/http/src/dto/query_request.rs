@@ -1,11 +1,11 @@
 //! The body of `POST /devices/query`.
 
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 /// A query over twins.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = QuerySpecification)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = QuerySpecification))]
 pub(crate) struct QueryRequest {
     /// At most 8,192 characters, such as `SELECT * FROM devices WHERE tags.site = 'north'`.
     pub(crate) query: Option<String>,

@@ -5,14 +5,14 @@ use roost_actors::client::Regenerated;
 use roost_model::text::tidy;
 use roost_model::{DeviceId, ErrorCode, Identity, ModuleId};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::ErrorBody;
 use crate::error::ApiError;
 
 /// The identities whose keys are to be replaced.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = BulkRegenerateDeviceKey)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = BulkRegenerateDeviceKey))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RegenerateKeysRequest {
     /// `primaryKey`, `secondaryKey`, `both`, or `swap`: the two change places. Also `primary` and
@@ -22,8 +22,9 @@ pub(crate) struct RegenerateKeysRequest {
 }
 
 /// A device, or a module of one.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = RegenerateDeviceKey)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = RegenerateDeviceKey))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RegenerateKeyRequest {
     id: Option<String>,
@@ -31,8 +32,9 @@ pub(crate) struct RegenerateKeyRequest {
 }
 
 /// The new keys, and what failed. When something failed, it has the members of an error as well.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = BulkRegenerateKeyResult)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = BulkRegenerateKeyResult))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RegenerateKeysResult {
     /// `primaryKey`, `secondaryKey`, `both` or `swap`.
@@ -40,13 +42,14 @@ pub(crate) struct RegenerateKeysResult {
     pub(crate) rotated_keys: Vec<RotatedKeys>,
     pub(crate) errors: Vec<RegenerateKeyError>,
     #[serde(flatten)]
-    #[schema(inline)]
+    #[cfg_attr(test, schema(inline))]
     pub(crate) error: Option<ErrorBody>,
 }
 
 /// An identity's keys as they are now.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = RegenerateKeyResult)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = RegenerateKeyResult))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RotatedKeys {
     id: String,
@@ -57,8 +60,9 @@ pub(crate) struct RotatedKeys {
 }
 
 /// An identity whose keys are as they were.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = RegenerateDeviceKeyError)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = RegenerateDeviceKeyError))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RegenerateKeyError {
     id: String,

@@ -1,11 +1,11 @@
 //! The answer of `GET /statistics/devices`.
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// How many devices the registry has.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = RegistryStatistics)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = RegistryStatistics))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RegistryStatisticsDocument {
     pub(crate) total_device_count: u64,

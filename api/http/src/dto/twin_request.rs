@@ -4,29 +4,30 @@ use roost_actors::client::TwinChange;
 use roost_model::twin::{Object, SectionChange};
 use roost_model::{Limits, Patch, Precondition};
 use serde::{Deserialize, Deserializer};
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
 /// A change of a twin. Members that only the hub or the device writes may be sent along, and are ignored.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = TwinUpdate)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = TwinUpdate))]
 pub(crate) struct TwinRequest {
     /// Absent: they stay as they are. `null`: none are left.
     #[serde(default, deserialize_with = "given")]
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     tags: Option<Option<Object>>,
     #[serde(default)]
     properties: Option<TwinRequestProperties>,
 }
 
 /// The properties that a back end may write.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = TwinUpdateProperties)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = TwinUpdateProperties))]
 pub(crate) struct TwinRequestProperties {
     /// Absent: they stay as they are. `null`: none are left.
     #[serde(default, deserialize_with = "given")]
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     desired: Option<Option<Object>>,
 }
 

@@ -7,13 +7,13 @@ use base64::engine::general_purpose::STANDARD;
 use roost_actors::client::{DeadLetterView, WaitingMessage};
 use roost_model::{Event, QueuedMessage};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::Properties;
 
 /// A message that waits for a device, or that the device holds.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = WaitingMessage)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = WaitingMessage))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct WaitingMessageDocument {
     /// Until when a receiver holds it, if one does; the time may be past.
@@ -23,8 +23,9 @@ pub(crate) struct WaitingMessageDocument {
 }
 
 /// A message that was given up.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = DeadLetter)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = DeadLetter))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DeadLetterDocument {
     /// `Expired`, `DeliveryCountExceeded` or `Rejected`.
@@ -35,8 +36,9 @@ pub(crate) struct DeadLetterDocument {
 }
 
 /// A message to a device, read without locking it.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = DeviceMessage)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = DeviceMessage))]
 #[serde(rename_all = "camelCase")]
 struct MessageDocument {
     sequence_number: u64,
@@ -48,7 +50,7 @@ struct MessageDocument {
     ack: &'static str,
     /// By the names that events have, such as `message-id`.
     system_properties: BTreeMap<&'static str, String>,
-    #[schema(value_type = BTreeMap<String, Option<String>>)]
+    #[cfg_attr(test, schema(value_type = BTreeMap<String, Option<String>>))]
     properties: Properties,
     /// Base64.
     body: String,

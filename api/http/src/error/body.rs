@@ -1,22 +1,22 @@
 //! The body of error responses.
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// The body of every refusal.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Error)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Error))]
 pub(crate) struct ErrorBody {
     /// `ErrorCode:<name>;<text>`
     #[serde(rename = "Message")]
-    #[schema(example = "ErrorCode:DeviceNotFound;dev1")]
+    #[cfg_attr(test, schema(example = "ErrorCode:DeviceNotFound;dev1"))]
     pub(crate) message: String,
     /// Ties the answer to a line in the log.
     #[serde(rename = "ExceptionMessage")]
     pub(crate) exception_message: String,
     /// Six digits; the first three are the HTTP status.
     #[serde(rename = "errorCode")]
-    #[schema(example = 404001)]
+    #[cfg_attr(test, schema(example = 404001))]
     pub(crate) error_code: u32,
 }
 

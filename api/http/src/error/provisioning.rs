@@ -1,17 +1,17 @@
 //! The error body of the provisioning service.
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::ApiError;
 
 /// The body of a refusal by the provisioning service.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = ProvisioningError)]
+#[cfg_attr(test, schema(as = ProvisioningError))]
 pub(crate) struct ProvisioningErrorBody {
     /// Six digits; the first three are the HTTP status.
-    #[schema(example = 401002)]
+    #[cfg_attr(test, schema(example = 401002))]
     error_code: u32,
     /// Ties the answer to a line in the log.
     tracking_id: String,

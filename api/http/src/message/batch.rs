@@ -6,7 +6,6 @@ use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use roost_model::{ErrorCode, Event, Limits};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::check_size;
 use super::property::{Property, classify, is_name, system_value};
@@ -24,7 +23,8 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 /// One message of a batch.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BatchItem {
     /// Base64, or text when `base64Encoded` is false.
@@ -33,7 +33,7 @@ pub(crate) struct BatchItem {
     base64_encoded: Option<bool>,
     /// `iothub-messageid` and the like, and `iothub-app-<name>` for properties of the application.
     #[serde(default)]
-    #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
+    #[cfg_attr(test, schema(value_type = std::collections::BTreeMap<String, Option<String>>))]
     properties: Properties,
 }
 

@@ -4,13 +4,13 @@ use std::path::Path;
 use roost_model::Permissions;
 use serde_json::Value;
 
-use super::openapi;
+use super::generate::generate;
 use crate::route::{self, Access};
 
-const UPDATE: &str = "ROOST_UPDATE=1 cargo test -p roost-http openapi";
+const UPDATE: &str = "ROOST_UPDATE=1 make unit T=openapi";
 
 fn document() -> Value {
-    serde_json::from_str(&openapi()).unwrap()
+    serde_json::from_str(&generate()).unwrap()
 }
 
 #[test]
@@ -157,11 +157,11 @@ fn every_operation_has_a_name_of_its_own() {
 fn the_committed_document_is_the_programs() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi.json");
     if std::env::var_os("ROOST_UPDATE").is_some() {
-        std::fs::write(&path, openapi()).unwrap();
+        std::fs::write(&path, generate()).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
-        committed == openapi(),
+        committed == generate(),
         "docs/openapi.json is out of date; write it with: {UPDATE}"
     );
 }

@@ -10,17 +10,18 @@ use roost_model::{CertificateAuthority, Precondition};
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::{ErrorBody, RawBody};
 use crate::headers::if_match;
 use crate::respond::Answer;
 use crate::{offload, respond};
 
 /// Lists the certificate authorities of devices. Roost's own.
-#[utoipa::path(get, path = "/admin/certificates", tag = "admin",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/certificates", tag = "admin",
     operation_id = "listCertificates",
     responses(
         (status = 200, body = Vec<AuthorityDocument>),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let authorities = call.hub().authorities();
     let documents: Vec<_> = authorities.iter().map(describe).collect();
@@ -28,20 +29,20 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Reads a certificate authority. Roost's own.
-#[utoipa::path(get, path = "/admin/certificates/{name}", tag = "admin",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "getCertificate",
     params(("name" = String, Path, description = "Name of the authority, case-sensitive")),
     responses(
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     authority_response(&call.hub().authority(call.params.get("name"))?)
 }
 
 /// Registers a certificate authority, or another certificate for one. It counts for nothing until
 /// possession of its key is proven. Roost's own.
-#[utoipa::path(put, path = "/admin/certificates/{name}", tag = "admin",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "putCertificate",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
@@ -52,7 +53,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, description = "Not the certificate of an authority, out of date, or more \
             authorities than there may be", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 413, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(call: Call) -> Answer {
     change(call, |hub, name, file, precondition| async move {
         hub.put_authority(&name, &file, precondition).await
@@ -61,7 +62,7 @@ pub(crate) async fn put(call: Call) -> Answer {
 }
 
 /// Deletes a certificate authority; connections of its devices end. Roost's own.
-#[utoipa::path(delete, path = "/admin/certificates/{name}", tag = "admin",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "deleteCertificate",
     params(
         ("name" = String, Path, description = "Name of the authority, case-sensitive"),
@@ -69,7 +70,7 @@ pub(crate) async fn put(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let name = call.params.get("name");
@@ -79,7 +80,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 
 /// Asks for a proof of possession: answers with a new verification code. An authority that was
 /// verified is so no more. Roost's own.
-#[utoipa::path(post, path = "/admin/certificates/{name}/verification-code", tag = "admin",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/certificates/{name}/verification-code", tag = "admin",
     operation_id = "generateVerificationCode",
     params(
         ("name" = String, Path, description = "Name of the authority, case-sensitive"),
@@ -88,7 +89,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn new_code(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let name = call.params.get("name");
@@ -97,7 +98,7 @@ pub(crate) async fn new_code(call: Call) -> Answer {
 
 /// Proves possession: the body is a certificate for the verification code as its common name, signed
 /// by the authority. Roost's own.
-#[utoipa::path(post, path = "/admin/certificates/{name}/verify", tag = "admin",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/certificates/{name}/verify", tag = "admin",
     operation_id = "verifyCertificate",
     params(
         ("name" = String, Path, description = "Name of the authority, case-sensitive"),
@@ -108,7 +109,7 @@ pub(crate) async fn new_code(call: Call) -> Answer {
         (status = 400, description = "It proves nothing", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn verify(call: Call) -> Answer {
     change(call, |hub, name, file, precondition| async move {
         hub.verify_authority(&name, &file, precondition).await
@@ -118,7 +119,7 @@ pub(crate) async fn verify(call: Call) -> Answer {
 
 /// Puts a revocation list of a certificate authority in force; connections of the devices in it end.
 /// Roost's own.
-#[utoipa::path(put, path = "/admin/certificates/{name}/crl", tag = "admin",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/certificates/{name}/crl", tag = "admin",
     operation_id = "putRevocationList",
     params(
         ("name" = String, Path, description = "Name of the authority, case-sensitive"),
@@ -130,7 +131,7 @@ pub(crate) async fn verify(call: Call) -> Answer {
             force", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put_crl(call: Call) -> Answer {
     change(call, |hub, name, file, precondition| async move {
         hub.put_revocation_list(&name, &file, precondition).await

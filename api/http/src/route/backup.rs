@@ -15,6 +15,7 @@ use roost_model::file::{FileContent, FilePiece};
 use roost_model::{PartitionId, SequenceNumber};
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::Answer;
@@ -26,11 +27,11 @@ const MAX_HOLD_SECONDS: u64 = 600;
 ///
 /// The body is a row of pieces, each behind its length (32 bits, little-endian). It is whole when an empty piece has
 /// come.
-#[utoipa::path(get, path = "/admin/backup/hub", tag = "admin", operation_id = "backUpHub",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/hub", tag = "admin", operation_id = "backUpHub",
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn hub(call: Call) -> Answer {
     stream_part(&call, BackupPart::Hub).await
 }
@@ -38,11 +39,11 @@ pub(crate) async fn hub(call: Call) -> Answer {
 /// Reads the same with the hub's documents, home and addresses, which release 0.2 cannot read. Roost's own.
 ///
 /// The body has pieces like that of `/admin/backup/hub`.
-#[utoipa::path(get, path = "/admin/backup/record", tag = "admin", operation_id = "backUpRecord",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/record", tag = "admin", operation_id = "backUpRecord",
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn record(call: Call) -> Answer {
     stream_part(&call, BackupPart::HubWithDocuments).await
 }
@@ -50,13 +51,13 @@ pub(crate) async fn record(call: Call) -> Answer {
 /// Reads a partition without its events, as it is at one moment, for `roost backup`. Roost's own.
 ///
 /// The body has pieces like that of `/admin/backup/hub`.
-#[utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", tag = "admin",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", tag = "admin",
     operation_id = "backUpRows",
     params(("p" = u16, Path, description = "Number of the partition, from 0")),
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn rows(call: Call) -> Answer {
     stream_part(&call, BackupPart::Rows(call.partition()?)).await
 }
@@ -64,7 +65,7 @@ pub(crate) async fn rows(call: Call) -> Answer {
 /// Reads events of a partition as they are stored, for `roost backup`. Roost's own.
 ///
 /// The body has pieces like that of `/admin/backup/hub`.
-#[utoipa::path(get, path = "/admin/backup/partitions/{p}/events", tag = "admin",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/events", tag = "admin",
     operation_id = "backUpEvents",
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("from" = Option<u64>, Query, description = "The first event of a stored batch; the oldest when absent"),
@@ -72,7 +73,7 @@ pub(crate) async fn rows(call: Call) -> Answer {
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn events(call: Call) -> Answer {
     let number = |name| call.query.number(name, 0..=u64::MAX, 0).map(SequenceNumber);
     stream_part(
@@ -85,14 +86,14 @@ pub(crate) async fn events(call: Call) -> Answer {
 /// Reads the bytes of files that a partition's rows name, for `roost backup`. Roost's own.
 ///
 /// The body has pieces like that of `/admin/backup/hub`.
-#[utoipa::path(get, path = "/admin/backup/partitions/{p}/files", tag = "admin",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/files", tag = "admin",
     operation_id = "backUpFiles",
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("contents" = Option<String>, Query, description = "The files' contents, 56 bytes each, in base64url")),
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn files(call: Call) -> Answer {
     let (partition, hub) = (call.partition()?, call.hub().clone());
     let listed = URL_SAFE_NO_PAD.decode(call.query.get("contents")?.unwrap_or_default());
@@ -112,10 +113,10 @@ pub(crate) async fn files(call: Call) -> Answer {
 }
 
 /// Keeps the bytes of deleted and replaced files on the nodes while `roost backup` runs. Roost's own.
-#[utoipa::path(post, path = "/admin/backup/hold", tag = "admin", operation_id = "holdFiles",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/backup/hold", tag = "admin", operation_id = "holdFiles",
     params(("id" = Option<u64>, Query, description = "Chosen by the caller; a further call replaces the hold"),
         ("seconds" = Option<u64>, Query, description = "At most 600; 0 ends the hold")),
-    responses((status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+    responses((status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn hold(call: Call) -> Answer {
     let id = call.query.number("id", 0..=u64::MAX, 0)?;
     let seconds = call.query.number("seconds", 0..=MAX_HOLD_SECONDS, 0)?;

@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 pub(super) use self::token::sas_token;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::RawBody;
 use crate::error::{BLOB_VERSION, BlobCode, FileFailure, REQUEST_ID_HEADER};
 use crate::files::{self, LongBody};
@@ -34,7 +35,7 @@ const UNSUPPORTED_HEADERS: [&str; 3] = [
 ///
 /// The URL is that of `POST /devices/{id}/files`. 201 means that the bytes are on the disks of a majority. The body may
 /// take any time, but must not be silent for 60 s. Errors are those of Blob storage: `x-ms-error-code` and XML.
-#[utoipa::path(put, path = "/files/{path}", tag = "device", operation_id = "putBlob",
+#[cfg_attr(test, utoipa::path(put, path = "/files/{path}", tag = "device", operation_id = "putBlob",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("sig" = String, Query, description = "The upload's token"),
         ("comp" = Option<String>, Query, description = "`block` or `blocklist`; absent for a whole file"),
@@ -46,7 +47,7 @@ const UNSUPPORTED_HEADERS: [&str; 3] = [
         (status = 400, description = "`Md5Mismatch`, `InvalidBlockList` and others"), (status = 401),
         (status = 403, description = "The token is unknown, has expired, or is for another file"),
         (status = 409, description = "`BlobAlreadyExists`, with `If-None-Match: *`"), (status = 412),
-        (status = 413, description = "The file is past a limit, or the disks are full"), (status = 503)))]
+        (status = 413, description = "The file is past a limit, or the disks are full"), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let mut body = LongBody::take(&mut call)?;
     let written = write(&call, &mut body).await;
@@ -57,7 +58,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Reads a file or a range of it, with its upload's token or with a policy. A job's link `d/{token}` needs neither.
-#[utoipa::path(get, path = "/files/{path}", tag = "device", operation_id = "getBlob",
+#[cfg_attr(test, utoipa::path(get, path = "/files/{path}", tag = "device", operation_id = "getBlob",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("sig" = Option<String>, Query, description = "The upload's token"),
         ("Range" = Option<String>, Header, description = "One range of bytes; also as `x-ms-range`")),
@@ -65,28 +66,28 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 200, content((RawBody = "application/octet-stream")), headers(("ETag" = String))),
         (status = 206, content((RawBody = "application/octet-stream")), headers(("Content-Range" = String))),
         (status = 304), (status = 400), (status = 401), (status = 403), (status = 404), (status = 412),
-        (status = 416), (status = 503)))]
+        (status = 416), (status = 503))))]
 pub(crate) async fn get(call: Call) -> Answer {
     answer(read(&call).await)
 }
 
 /// Reads a file's size, version and properties.
-#[utoipa::path(head, path = "/files/{path}", tag = "device", operation_id = "getBlobProperties",
+#[cfg_attr(test, utoipa::path(head, path = "/files/{path}", tag = "device", operation_id = "getBlobProperties",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("sig" = Option<String>, Query, description = "The upload's token")),
     responses(
         (status = 200, headers(("ETag" = String), ("Content-Length" = u64))), (status = 304), (status = 400),
-        (status = 401), (status = 403), (status = 404), (status = 412), (status = 503)))]
+        (status = 401), (status = 403), (status = 404), (status = 412), (status = 503))))]
 pub(crate) async fn head(call: Call) -> Answer {
     answer(read(&call).await)
 }
 
 /// Deletes a file. This takes a policy: an upload's token cannot delete.
-#[utoipa::path(delete, path = "/files/{path}", tag = "device", operation_id = "deleteBlob",
+#[cfg_attr(test, utoipa::path(delete, path = "/files/{path}", tag = "device", operation_id = "deleteBlob",
     params(("path" = String, Path, description = "The file's name, with slashes")),
     responses(
         (status = 202), (status = 400), (status = 401), (status = 403), (status = 404), (status = 412),
-        (status = 503)))]
+        (status = 503))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let delete = async {
         if call.principal.is_none() {

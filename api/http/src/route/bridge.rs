@@ -8,6 +8,7 @@ use roost_model::device_stream::BridgePath;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::headers::peer;
@@ -15,7 +16,7 @@ use crate::respond::Answer;
 use crate::transport::{Takeover, connection};
 
 /// Opens one end of a device stream. The hub relays messages with their types and boundaries.
-#[utoipa::path(get, path = "/bridges/{hub}/{node}/{stream}/{side}", tag = "device", operation_id = "openBridge",
+#[cfg_attr(test, utoipa::path(get, path = "/bridges/{hub}/{node}/{stream}/{side}", tag = "device", operation_id = "openBridge",
     params(
         ("hub" = u16, Path, description = "Clients use the URL as the hub gave it"),
         ("node" = u64, Path), ("stream" = String, Path), ("side" = String, Path),
@@ -24,7 +25,7 @@ use crate::transport::{Takeover, connection};
     responses(
         (status = 101), (status = 400, body = ErrorBody),
         (status = 401, description = "The token is wrong, used or expired", body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn open(call: Call) -> Answer {
     let head = switching_protocols(&call)?;
     let unknown = || ApiError::new(Code::NOT_FOUND, "this is not the URL of a device stream");

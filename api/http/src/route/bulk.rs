@@ -23,13 +23,13 @@ const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
 /// Runs up to 100 registry operations; each succeeds or fails by itself.
 ///
 /// Those with a twin need a policy with ServiceConnect as well.
-#[utoipa::path(post, path = "/devices", tag = "registry", operation_id = "bulkDevices",
+#[cfg_attr(test, utoipa::path(post, path = "/devices", tag = "registry", operation_id = "bulkDevices",
     request_body = Vec<ImportRequest>,
     responses(
         (status = 200, description = "All were done", body = BulkResult),
         (status = 400, description = "Some failed, the others were done. Or the request itself is \
             wrong and nothing was done: `errors` is empty or absent", body = BulkResult),
-        (status = 401, body = ErrorBody)))]
+        (status = 401, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
     let (limits, has_twins) = (call.edge().limits(), call.caller().has_twins());
     let body = call.json_body().await?;

@@ -3,13 +3,15 @@
 use roost_model::SequenceNumber;
 
 use crate::call::Call;
-use crate::dto::{CheckpointDocument, CheckpointRequest, ErrorBody};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{CheckpointDocument, CheckpointRequest};
 use crate::error::{ApiError, Code};
 use crate::respond::Answer;
 use crate::{group, respond};
 
 /// Reads how far a consumer group has come in a partition. Roost's own.
-#[utoipa::path(get, tag = "events", operation_id = "getCheckpoint",
+#[cfg_attr(test, utoipa::path(get, tag = "events", operation_id = "getCheckpoint",
     path = "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint",
     params(
         ("cg" = String, Path, description = "Name of the group, not case-sensitive"),
@@ -17,7 +19,7 @@ use crate::{group, respond};
     responses(
         (status = 200, body = CheckpointDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
-        (status = 404, description = "No such group, or it has no checkpoint", body = ErrorBody)))]
+        (status = 404, description = "No such group, or it has no checkpoint", body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let partition = call.partition()?;
     let name = group::existing(call.hub(), call.params.get("cg"))?;
@@ -33,7 +35,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Sets how far a consumer group has come in a partition; it may go back. Roost's own.
-#[utoipa::path(put, tag = "events", operation_id = "putCheckpoint",
+#[cfg_attr(test, utoipa::path(put, tag = "events", operation_id = "putCheckpoint",
     path = "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint",
     params(
         ("cg" = String, Path, description = "Name of the group, not case-sensitive"),
@@ -41,7 +43,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     request_body = CheckpointRequest,
     responses(
         (status = 200, body = CheckpointDocument), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let partition = call.partition()?;
     let request: CheckpointRequest = call.json().await?;

@@ -8,13 +8,14 @@ use uuid::Uuid;
 
 use super::method::{self, MethodRequest};
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, JSON, REQUEST_ID_HEADER};
 use crate::json;
 use crate::respond::Answer;
 
 /// Invokes a command of a Plug and Play device.
-#[utoipa::path(post, path = "/digitaltwins/{id}/commands/{command}", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/digitaltwins/{id}/commands/{command}", tag = "service",
     operation_id = "invokeCommand",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("command" = String, Path),
         ("connectTimeoutInSeconds" = Option<u32>, Query, description = "0 to 300; 0 by default"),
@@ -25,14 +26,14 @@ use crate::respond::Answer;
             headers(("x-ms-command-statuscode" = i32, description = "The device's status"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
-        (status = 504, body = ErrorBody)))]
+        (status = 504, body = ErrorBody))))]
 pub(crate) async fn of_device(call: Call) -> Answer {
     let name = call.params.get("command").to_owned();
     invoke(call, name).await
 }
 
 /// Invokes a command of a component: the method `{component}*{command}`.
-#[utoipa::path(post, path = "/digitaltwins/{id}/components/{component}/commands/{command}", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/digitaltwins/{id}/components/{component}/commands/{command}", tag = "service",
     operation_id = "invokeComponentCommand",
     params(("id" = String, Path, description = "Device id, case-sensitive"),
         ("component" = String, Path), ("command" = String, Path),
@@ -44,7 +45,7 @@ pub(crate) async fn of_device(call: Call) -> Answer {
             headers(("x-ms-command-statuscode" = i32, description = "The device's status"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
-        (status = 504, body = ErrorBody)))]
+        (status = 504, body = ErrorBody))))]
 pub(crate) async fn of_component(call: Call) -> Answer {
     let params = &call.params;
     let name = format!("{}*{}", params.get("component"), params.get("command"));

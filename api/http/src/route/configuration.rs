@@ -8,11 +8,11 @@ use roost_model::query::{Query, Source};
 use roost_model::{Identity, Precondition};
 use serde::Deserialize;
 use serde_json::json;
-use utoipa::ToSchema;
 
 use super::job::document::preview_document;
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::dto::configuration::{
     ConfigurationContent, ConfigurationDocument, ConfigurationRequest,
@@ -21,7 +21,8 @@ use crate::error::ApiError;
 use crate::headers;
 use crate::respond::{self, Answer};
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct ConfigurationQueries {
     target_condition: Option<String>,
@@ -29,11 +30,11 @@ struct ConfigurationQueries {
 }
 
 /// Lists configurations by id, without the results of their custom metrics.
-#[utoipa::path(get, path = "/configurations", tag = "service", operation_id = "listConfigurations",
+#[cfg_attr(test, utoipa::path(get, path = "/configurations", tag = "service", operation_id = "listConfigurations",
     params(("top" = Option<u64>, Query, description = "All by default")),
     responses(
         (status = 200, body = Vec<ConfigurationDocument>), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let top = call
         .query
@@ -49,12 +50,12 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Reads a configuration with its metrics.
-#[utoipa::path(get, path = "/configurations/{id}", tag = "service", operation_id = "getConfiguration",
+#[cfg_attr(test, utoipa::path(get, path = "/configurations/{id}", tag = "service", operation_id = "getConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case")),
     responses(
         (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let view = call.hub().device_configuration(call.params.get("id"))?;
     let mut results = BTreeMap::new();
@@ -74,7 +75,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Creates a configuration, or with `If-Match` updates all of it but its content.
-#[utoipa::path(put, path = "/configurations/{id}", tag = "service", operation_id = "putConfiguration",
+#[cfg_attr(test, utoipa::path(put, path = "/configurations/{id}", tag = "service", operation_id = "putConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case"),
         ("If-Match" = Option<String>, Header, description = "An entity tag or `*`, for an update"),
         ("dryRun" = Option<bool>, Query, description = "Roost's own: counts the targets, and stores nothing")),
@@ -82,7 +83,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let request: ConfigurationRequest = call.json_to_pass_on().await?;
     let (hub, id) = (call.hub(), call.params.get("id"));
@@ -103,13 +104,13 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Deletes a configuration. Its paths go to the next one that has them, and otherwise stay in the twins.
-#[utoipa::path(delete, path = "/configurations/{id}", tag = "service", operation_id = "deleteConfiguration",
+#[cfg_attr(test, utoipa::path(delete, path = "/configurations/{id}", tag = "service", operation_id = "deleteConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case"),
         ("If-Match" = Option<String>, Header),
         ("removeSettings" = Option<bool>, Query, description = "Roost's own: removes its paths from the twins")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let (id, removes) = (call.params.get("id"), call.query.flag("removeSettings")?);
     call.hub()
@@ -119,7 +120,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 }
 
 /// Sets the modules of one IoT Edge device: creates those that are missing, and writes their desired properties.
-#[utoipa::path(post, path = "/devices/{id}/applyConfigurationContent", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/applyConfigurationContent", tag = "service",
     operation_id = "applyConfigurationContent",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     request_body = ConfigurationContent,
@@ -127,7 +128,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 409, description = "A deployment targets the device", body = ErrorBody),
-        (status = 413, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn apply(mut call: Call) -> Answer {
     let device = call.device_id()?;
     let content: ConfigurationContent = call.json_to_pass_on().await?;
@@ -141,11 +142,11 @@ pub(crate) async fn apply(mut call: Call) -> Answer {
 }
 
 /// Checks a target condition and the queries of metrics.
-#[utoipa::path(post, path = "/configurations/testQueries", tag = "service", operation_id = "testConfigurationQueries",
+#[cfg_attr(test, utoipa::path(post, path = "/configurations/testQueries", tag = "service", operation_id = "testConfigurationQueries",
     request_body = ConfigurationQueries,
     responses(
         (status = 200, description = "`targetConditionError` and `customMetricQueryErrors`", body = serde_json::Value),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn test_queries(mut call: Call) -> Answer {
     let queries: ConfigurationQueries = call.json().await?;
     let condition = queries.target_condition.unwrap_or_default();
@@ -160,22 +161,22 @@ pub(crate) async fn test_queries(mut call: Call) -> Answer {
 }
 
 /// Says which configuration has set each path of a device's twin, and which have lost. Roost's own.
-#[utoipa::path(get, path = "/twins/{id}/configurations", tag = "service", operation_id = "explainDeviceConfigurations",
+#[cfg_attr(test, utoipa::path(get, path = "/twins/{id}/configurations", tag = "service", operation_id = "explainDeviceConfigurations",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, description = "`configurations` and `paths`", body = serde_json::Value), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn explain_device(call: Call) -> Answer {
     explain(&call, call.device()?).await
 }
 
 /// Says which configuration has set each path of a module's twin, and which have lost. Roost's own.
-#[utoipa::path(get, path = "/twins/{id}/modules/{mid}/configurations", tag = "service",
+#[cfg_attr(test, utoipa::path(get, path = "/twins/{id}/modules/{mid}/configurations", tag = "service",
     operation_id = "explainModuleConfigurations",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("mid" = String, Path)),
     responses(
         (status = 200, description = "`configurations` and `paths`", body = serde_json::Value), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn explain_module(call: Call) -> Answer {
     explain(&call, call.module()?).await
 }

@@ -10,18 +10,19 @@ use roost_edge::Protocol;
 use roost_model::{AuthKind, AuthScope, Identity};
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
 /// Shows whether a device is connected, since when, where, how its last 20 connections ended, and what went wrong.
 /// Roost's own.
-#[utoipa::path(get, path = "/devices/{id}/connection", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/connection", tag = "registry",
     operation_id = "getDeviceConnection",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, body = Connection),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn device(call: Call) -> Answer {
     let identity = call.device()?;
     connection_response(&call, &identity).await
@@ -29,7 +30,7 @@ pub(crate) async fn device(call: Call) -> Answer {
 
 /// Shows whether a module is connected, since when, where, how its last 20 connections ended, and what went wrong.
 /// Roost's own.
-#[utoipa::path(get, path = "/devices/{id}/modules/{mid}/connection", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/connection", tag = "registry",
     operation_id = "getModuleConnection",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -37,7 +38,7 @@ pub(crate) async fn device(call: Call) -> Answer {
     responses(
         (status = 200, body = Connection),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn module(call: Call) -> Answer {
     let identity = call.module()?;
     connection_response(&call, &identity).await

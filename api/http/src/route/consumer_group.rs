@@ -4,31 +4,33 @@ use actix_web::http::StatusCode;
 use roost_model::limits::DEFAULT_CONSUMER_GROUP;
 
 use crate::call::Call;
-use crate::dto::{ConsumerGroupDocument, ErrorBody};
+use crate::dto::ConsumerGroupDocument;
+#[cfg(test)]
+use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::Answer;
 use crate::{group, respond};
 
 /// Tells whether a consumer group exists. Roost's own.
-#[utoipa::path(get, path = "/messages/events/consumerGroups/{cg}", tag = "events",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "getConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),
     responses(
         (status = 200, body = ConsumerGroupDocument), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let name = group::existing(call.hub(), call.params.get("cg"))?;
     respond::document(&ConsumerGroupDocument { name })
 }
 
 /// Creates a consumer group, or leaves the one that is there. Roost's own.
-#[utoipa::path(put, path = "/messages/events/consumerGroups/{cg}", tag = "events",
+#[cfg_attr(test, utoipa::path(put, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "putConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),
     responses(
         (status = 200, description = "It is there already", body = ConsumerGroupDocument),
         (status = 201, description = "Created", body = ConsumerGroupDocument),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn put(call: Call) -> Answer {
     let name = call.params.get("cg");
     match group::existing(call.hub(), name) {
@@ -45,12 +47,12 @@ pub(crate) async fn put(call: Call) -> Answer {
 }
 
 /// Deletes a consumer group with its checkpoints. Roost's own.
-#[utoipa::path(delete, path = "/messages/events/consumerGroups/{cg}", tag = "events",
+#[cfg_attr(test, utoipa::path(delete, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "deleteConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let name = group::existing(call.hub(), call.params.get("cg"))?;
     if name == DEFAULT_CONSUMER_GROUP {

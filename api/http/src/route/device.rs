@@ -7,7 +7,9 @@ use roost_model::{Identity, Precondition};
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{AuthenticationRequest, DeviceDocument, DeviceFields, DeviceRequest, ErrorBody};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{AuthenticationRequest, DeviceDocument, DeviceFields, DeviceRequest};
 use crate::error::ApiError;
 use crate::headers::{CONTINUATION_HEADER, continuation, if_match, if_none_match};
 use crate::respond::Answer;
@@ -20,7 +22,7 @@ const DOCUMENT_BYTES: usize = 800;
 
 /// Lists devices, ordered by id. The headers that page through all of them are Roost's, the rest is
 /// as in the service.
-#[utoipa::path(get, path = "/devices", tag = "registry", operation_id = "listDevices",
+#[cfg_attr(test, utoipa::path(get, path = "/devices", tag = "registry", operation_id = "listDevices",
     params(
         ("top" = Option<u64>, Query, minimum = 1,
             description = "At most so many; 1000 when absent or larger"),
@@ -29,7 +31,7 @@ const DOCUMENT_BYTES: usize = 800;
     responses(
         (status = 200, body = Vec<DeviceDocument>,
             headers(("x-ms-continuation" = String, description = "There may be more"))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let most = u64::from(call.edge().limits().max_list_identities);
     let top = call.query.number("top", 1..=MAX_TOP, most)?.min(most);
@@ -50,7 +52,7 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Reads a device.
-#[utoipa::path(get, path = "/devices/{id}", tag = "registry", operation_id = "getDevice",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}", tag = "registry", operation_id = "getDevice",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-None-Match" = Option<String>, Header, description = "Tag of a version")),
@@ -58,7 +60,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = DeviceDocument, headers(("ETag" = String))),
         (status = 304, description = "It is this version still"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let view = call.hub().identity(&call.device()?).await?;
     if if_none_match(call.headers(), view.record.etag) {
@@ -68,7 +70,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Creates a device, or updates one when the request has `If-Match`.
-#[utoipa::path(put, path = "/devices/{id}", tag = "registry", operation_id = "putDevice",
+#[cfg_attr(test, utoipa::path(put, path = "/devices/{id}", tag = "registry", operation_id = "putDevice",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
@@ -81,7 +83,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 409, description = "Creation of a device that is there", body = ErrorBody),
         (status = 412, description = "Another version than the tag's", body = ErrorBody),
         (status = 413, description = "The hub has as many devices and modules as it may",
-            body = ErrorBody)))]
+            body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let id = call.device_id()?;
     let precondition = if_match(call.headers());
@@ -101,14 +103,14 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Deletes a device, its modules and its keys; its connections end.
-#[utoipa::path(delete, path = "/devices/{id}", tag = "registry", operation_id = "deleteDevice",
+#[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}", tag = "registry", operation_id = "deleteDevice",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
-        (status = 412, body = ErrorBody)))]
+        (status = 412, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     call.hub()

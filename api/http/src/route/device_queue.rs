@@ -1,7 +1,9 @@
 //! Inspects and purges a device's queue and dead letters.
 
 use crate::call::Call;
-use crate::dto::{DeadLetterDocument, ErrorBody, PurgeDocument, WaitingMessageDocument};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{DeadLetterDocument, PurgeDocument, WaitingMessageDocument};
 use crate::error::{ApiError, Code};
 use crate::query::Query;
 use crate::respond::{self, Answer};
@@ -10,13 +12,13 @@ use crate::respond::{self, Answer};
 const MOST: u64 = 100;
 
 /// Purges the messages that wait for a device; those that a receiver holds stay.
-#[utoipa::path(delete, path = "/devices/{id}/commands", tag = "service",
+#[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/commands", tag = "service",
     operation_id = "purgeDeviceMessages",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, body = PurgeDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn purge(call: Call) -> Answer {
     let device = call.device()?;
     let purged = call.hub().purge(&device).await?;
@@ -24,7 +26,7 @@ pub(crate) async fn purge(call: Call) -> Answer {
 }
 
 /// Lists the messages that wait for a device, in order, without locking them. Roost's own.
-#[utoipa::path(get, path = "/devices/{id}/messages/queue", tag = "service",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/queue", tag = "service",
     operation_id = "listDeviceMessages",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -33,7 +35,7 @@ pub(crate) async fn purge(call: Call) -> Answer {
             description = "At most so many; 100 by default. A page ends after about 1 MiB, too")),
     responses(
         (status = 200, body = Vec<WaitingMessageDocument>), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let (after, most) = page(&call.query)?;
     let device = call.device()?;
@@ -47,7 +49,7 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Lists the dead letters of a device, oldest message first. Roost's own.
-#[utoipa::path(get, path = "/devices/{id}/messages/deadletters", tag = "service",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/deadletters", tag = "service",
     operation_id = "listDeadLetters",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -56,7 +58,7 @@ pub(crate) async fn list(call: Call) -> Answer {
             description = "At most so many; 100 by default. A page ends after about 1 MiB, too")),
     responses(
         (status = 200, body = Vec<DeadLetterDocument>), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn dead_letters(call: Call) -> Answer {
     let (after, most) = page(&call.query)?;
     let device = call.device()?;
@@ -70,12 +72,12 @@ pub(crate) async fn dead_letters(call: Call) -> Answer {
 }
 
 /// Deletes all dead letters of a device. Roost's own.
-#[utoipa::path(delete, path = "/devices/{id}/messages/deadletters", tag = "service",
+#[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/messages/deadletters", tag = "service",
     operation_id = "deleteDeadLetters",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn delete_all(call: Call) -> Answer {
     let device = call.device()?;
     call.hub().delete_dead_letters(&device, None).await?;
@@ -83,14 +85,14 @@ pub(crate) async fn delete_all(call: Call) -> Answer {
 }
 
 /// Deletes a dead letter. Roost's own.
-#[utoipa::path(delete, path = "/devices/{id}/messages/deadletters/{sequence}", tag = "service",
+#[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/messages/deadletters/{sequence}", tag = "service",
     operation_id = "deleteDeadLetter",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("sequence" = u64, Path, description = "Its sequence number")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, description = "No such device or dead letter", body = ErrorBody)))]
+        (status = 404, description = "No such device or dead letter", body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let (device, sequence) = (call.device()?, sequence(&call)?);
     let deleted = call
@@ -105,7 +107,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 
 /// Puts a dead letter back into its device's queue, to be delivered as if it had just been sent.
 /// Roost's own.
-#[utoipa::path(post, path = "/devices/{id}/messages/deadletters/{sequence}/resubmit",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/deadletters/{sequence}/resubmit",
     tag = "service", operation_id = "resubmitDeadLetter",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -113,7 +115,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "As many messages wait as may", body = ErrorBody),
-        (status = 404, description = "No such device or dead letter", body = ErrorBody)))]
+        (status = 404, description = "No such device or dead letter", body = ErrorBody))))]
 pub(crate) async fn resubmit(call: Call) -> Answer {
     let (device, sequence) = (call.device()?, sequence(&call)?);
     if !call.hub().resubmit(&device, sequence).await? {

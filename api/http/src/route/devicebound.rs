@@ -9,11 +9,13 @@ use roost_model::limits::DEVICEBOUND_LOCK_RANGE;
 use roost_model::{ErrorCode, Identity, LockToken, Settlement};
 
 use crate::call::Call;
-use crate::dto::{EnqueuedDocument, ErrorBody, RawBody};
+use crate::dto::EnqueuedDocument;
+#[cfg(test)]
+use crate::dto::{ErrorBody, RawBody};
 use crate::error::ApiError;
-use crate::message::{
-    BATCH_CONTENT_TYPE, BatchItem, describe, parse_devicebound, parse_devicebound_item,
-};
+#[cfg(test)]
+use crate::message::BatchItem;
+use crate::message::{BATCH_CONTENT_TYPE, describe, parse_devicebound, parse_devicebound_item};
 use crate::respond::Answer;
 use crate::transport::Spelling;
 use crate::{certificate, offload, respond};
@@ -27,7 +29,7 @@ const HOLD: &str = "iothub-messagelocktimeout";
 /// `iothub-ack` (`none`, `positive`, `negative` or `full`) and `iothub-expiry` (ISO 8601). A batch of
 /// one message keeps the case of property names. 201 means that the message is durable on a
 /// majority, not that it is delivered.
-#[utoipa::path(post, path = "/devices/{id}/messages/devicebound", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/devicebound", tag = "service",
     operation_id = "sendDeviceMessage",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -45,7 +47,7 @@ const HOLD: &str = "iothub-messagelocktimeout";
         (status = 401, body = ErrorBody),
         (status = 403, description = "As many messages wait as may (403004), or this one is to \
             wait longer than it may (403009)", body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 413, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 413, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
     let identity = call.device()?;
     let body = call.body().await?;
@@ -71,7 +73,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
 ///
 /// `ETag` is the token, in quotes, with which the device settles the message; until then, or until
 /// the lock runs out, nobody else gets it.
-#[utoipa::path(get, path = "/devices/{id}/messages/devicebound", tag = "device",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/devicebound", tag = "device",
     operation_id = "receiveDeviceMessage",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -81,7 +83,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
         (status = 200, content((RawBody = "application/octet-stream")), headers(("ETag" = String))),
         (status = 204, description = "No message waits"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let hold = hold(&call)?;
     let request = request(&call, Receive(hold))?;
@@ -100,7 +102,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Completes a message that the device holds, or rejects it.
-#[utoipa::path(delete, path = "/devices/{id}/messages/devicebound/{lock}", tag = "device",
+#[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/messages/devicebound/{lock}", tag = "device",
     operation_id = "settleDeviceMessage",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -111,7 +113,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 412, description = "The device does not, or no longer, hold the message",
-            body = ErrorBody)))]
+            body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let rejects = call.query.get("reject")?.map(str::to_owned);
     let how = match rejects {
@@ -122,14 +124,14 @@ pub(crate) async fn delete(call: Call) -> Answer {
 }
 
 /// Gives a message back: it is delivered again.
-#[utoipa::path(post, path = "/devices/{id}/messages/devicebound/{lock}/abandon", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/devicebound/{lock}/abandon", tag = "device",
     operation_id = "abandonDeviceMessage",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("lock" = String, Path, description = "The token from `ETag`")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody))))]
 pub(crate) async fn abandon(call: Call) -> Answer {
     settle(call, Settlement::Abandon).await
 }

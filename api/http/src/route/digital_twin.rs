@@ -9,6 +9,7 @@ use roost_model::{ErrorCode, Limits, Patch, Precondition, digital_twin};
 use serde_json::Value;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::headers::if_match;
@@ -19,11 +20,11 @@ use crate::respond::{self, Answer};
 const MAX_ATTEMPTS: usize = 32;
 
 /// Reads a device's digital twin.
-#[utoipa::path(get, path = "/digitaltwins/{id}", tag = "service", operation_id = "getDigitalTwin",
+#[cfg_attr(test, utoipa::path(get, path = "/digitaltwins/{id}", tag = "service", operation_id = "getDigitalTwin",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, body = serde_json::Value, headers(("ETag" = String))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let view = call.hub().twin(&call.device()?).await?;
     let etag = view.etag().to_string();
@@ -39,7 +40,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Writes desired properties with a JSON Patch: all of its operations in one version, or none.
-#[utoipa::path(patch, path = "/digitaltwins/{id}", tag = "service", operation_id = "updateDigitalTwin",
+#[cfg_attr(test, utoipa::path(patch, path = "/digitaltwins/{id}", tag = "service", operation_id = "updateDigitalTwin",
     params(("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
             description = "A tag: only if that is the twin's. Absent or `*`: in any case")),
@@ -50,7 +51,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "Another version than the tag's", body = ErrorBody),
         (status = 413, description = "The desired properties would be too large", body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn patch(mut call: Call) -> Answer {
     let device = call.device()?;
     let given = if_match(call.headers()).filter(|given| *given != Precondition::Any);

@@ -6,9 +6,13 @@ use roost_actors::client::{EventPage, ReadFrom};
 use roost_model::{ErrorCode, PartitionId};
 
 use crate::call::Call;
-use crate::dto::{ErrorBody, EventDocument, EventPageDocument};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{EventDocument, EventPageDocument};
 use crate::error::ApiError;
-use crate::reading::{self, Extent, Reading, Start};
+#[cfg(test)]
+use crate::reading::Start;
+use crate::reading::{self, Extent, Reading};
 use crate::respond::Answer;
 use crate::{group, headers, respond, sse};
 
@@ -17,7 +21,7 @@ use crate::{group, headers, respond, sse};
 /// A request with `Accept: text/event-stream` gets a stream of server-sent events instead of a
 /// page: the id of each is its sequence number, its data an event as in a page; a comment comes
 /// every 15 seconds when there is nothing else. `Last-Event-ID` resumes.
-#[utoipa::path(get, path = "/messages/events/partitions/{p}", tag = "events",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/events/partitions/{p}", tag = "events",
     operation_id = "readEvents",
     params(
         ("p" = u16, Path, description = "Number of the partition, from 0"),
@@ -37,7 +41,7 @@ use crate::{group, headers, respond, sse};
         (status = 200, content((EventPageDocument = "application/json"),
             (EventDocument = "text/event-stream"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let partition = call.partition()?;
     let mut reading = Reading::parse(&call.query)?;

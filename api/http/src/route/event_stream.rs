@@ -4,17 +4,19 @@ use futures::{StreamExt, TryStreamExt, stream};
 use roost_model::PartitionId;
 
 use crate::call::Call;
-use crate::dto::{ErrorBody, EventStreamDocument, PartitionDocument};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{EventStreamDocument, PartitionDocument};
 use crate::respond::{self, Answer};
 
 /// Partitions that are asked at the same time.
 const CONCURRENCY: usize = 16;
 
 /// Shows the partitions of the event stream and its consumer groups. Roost's own.
-#[utoipa::path(get, path = "/messages/events", tag = "events", operation_id = "getEventStream",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/events", tag = "events", operation_id = "getEventStream",
     responses(
         (status = 200, body = EventStreamDocument), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let hub = call.hub();
     let partitions = stream::iter((0..hub.partition_count()).map(PartitionId))

@@ -6,7 +6,9 @@ use roost_model::Settlement;
 
 use super::devicebound::lock;
 use crate::call::Call;
-use crate::dto::{ErrorBody, FeedbackDocument};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::FeedbackDocument;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
@@ -16,13 +18,13 @@ const CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.feedback.json";
 ///
 /// `ETag` is the token, in quotes, with which the batch is settled. A batch has up to 64 records, and
 /// is ready when it is full or its oldest record has waited for 15 seconds.
-#[utoipa::path(get, path = "/messages/serviceBound/feedback", tag = "service",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/serviceBound/feedback", tag = "service",
     operation_id = "receiveFeedback",
     responses(
         (status = 200, content((Vec<FeedbackDocument> =
             "application/vnd.microsoft.iothub.feedback.json")), headers(("ETag" = String))),
         (status = 204, description = "There is none"),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let Some(feedback) = call.hub().receive_feedback().await? else {
         return respond::nothing();
@@ -47,24 +49,24 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Completes a batch of feedback: its records are done with.
-#[utoipa::path(delete, path = "/messages/serviceBound/feedback/{lock}", tag = "service",
+#[cfg_attr(test, utoipa::path(delete, path = "/messages/serviceBound/feedback/{lock}", tag = "service",
     operation_id = "completeFeedback",
     params(("lock" = String, Path, description = "The token from `ETag`")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 412, description = "The batch is not, or no longer, locked under the token",
-            body = ErrorBody)))]
+            body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     settle(&call, Settlement::Complete).await
 }
 
 /// Gives a batch of feedback back: it can be received again.
-#[utoipa::path(post, path = "/messages/serviceBound/feedback/{lock}/abandon", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/messages/serviceBound/feedback/{lock}/abandon", tag = "service",
     operation_id = "abandonFeedback",
     params(("lock" = String, Path, description = "The token from `ETag`")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 412, body = ErrorBody)))]
+        (status = 412, body = ErrorBody))))]
 pub(crate) async fn abandon(call: Call) -> Answer {
     settle(&call, Settlement::Abandon).await
 }

@@ -6,6 +6,7 @@ use roost_model::file::{FileName, StoredFile};
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::{ErrorBody, RawBody};
 use crate::error::{ApiError, FileFailure};
 use crate::files::{self, LongBody};
@@ -16,13 +17,13 @@ use crate::respond::{self, Answer};
 const PAGE_FILES: u64 = 250;
 
 /// Lists files by name. Roost's own.
-#[utoipa::path(get, path = "/admin/files", tag = "service", operation_id = "listFiles",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/files", tag = "service", operation_id = "listFiles",
     params(("prefix" = Option<String>, Query, description = "The beginning of the names, such as `camera-1/`"),
         ("after" = Option<String>, Query, description = "`next` of the page before"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 250, description = "250 by default")),
     responses(
         (status = 200, body = FilePage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     // Names have blanks, which HTTP libraries write as plus signs.
     let query = Query::parse(&call.request.query_string().replace('+', "%20"))?;
@@ -41,7 +42,7 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Reads a file or a range of it. Roost's own.
-#[utoipa::path(get, path = "/admin/files/{path}", tag = "service", operation_id = "getFile",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/files/{path}", tag = "service", operation_id = "getFile",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("Range" = Option<String>, Header, description = "One range of bytes")),
     responses(
@@ -50,7 +51,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 304), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 416, body = ErrorBody),
         (status = 502, description = "The object store that has the file cannot be read", body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let file = files::find(&call).await?;
     Ok(files::download(&call, &file).await?)
@@ -59,7 +60,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 /// Stores a file, in place of any of the same name. Roost's own.
 ///
 /// The body may take any time, but must not be silent for 60 s. Nobody is notified.
-#[utoipa::path(put, path = "/admin/files/{path}", tag = "service", operation_id = "putFile",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/files/{path}", tag = "service", operation_id = "putFile",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("If-None-Match" = Option<String>, Header, description = "`*` refuses to replace a file"),
         ("Content-MD5" = Option<String>, Header, description = "The MD5 that the body must have, in base64")),
@@ -67,7 +68,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 201, body = File), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The hub has no room", body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 413, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let mut body = LongBody::take(&mut call)?;
     let file = match Box::pin(store(&call, &mut body)).await {
@@ -86,11 +87,11 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Deletes a file. Its copy in an object store stays there. Roost's own.
-#[utoipa::path(delete, path = "/admin/files/{path}", tag = "service", operation_id = "deleteFile",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/files/{path}", tag = "service", operation_id = "deleteFile",
     params(("path" = String, Path, description = "The file's name, with slashes")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     files::delete(&call).await?;
     respond::nothing()

@@ -7,6 +7,7 @@ use roost_model::file::FileNotification;
 
 use super::devicebound::lock;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
@@ -14,13 +15,13 @@ use crate::respond::{self, Answer};
 ///
 /// The body has `deviceId`, `blobUri`, `blobName`, `lastUpdatedTime`, `blobSizeInBytes` and `enqueuedTimeUtc`. `ETag` is
 /// the token, in quotes, with which the notification is settled. The lock lasts for `files.notification_lock`.
-#[utoipa::path(get, path = "/messages/serviceBound/fileNotifications", tag = "service",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/serviceBound/fileNotifications", tag = "service",
     operation_id = "receiveFileNotification",
     responses(
         (status = 200, content((Object = "application/vnd.microsoft.iothub.filenotification.json")),
             headers(("ETag" = String))),
         (status = 204, description = "There is none"),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let Some(received) = call.hub().receive_file_notification().await? else {
         return respond::nothing();
@@ -40,24 +41,24 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Completes a notification: it is not delivered again.
-#[utoipa::path(delete, path = "/messages/serviceBound/fileNotifications/{lock}", tag = "service",
+#[cfg_attr(test, utoipa::path(delete, path = "/messages/serviceBound/fileNotifications/{lock}", tag = "service",
     operation_id = "completeFileNotification",
     params(("lock" = String, Path, description = "The token from `ETag`")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 412, description = "The notification is not, or no longer, locked under the token",
-            body = ErrorBody)))]
+            body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     settle(&call, Settlement::Complete).await
 }
 
 /// Abandons a notification: it can be received again.
-#[utoipa::path(post, path = "/messages/serviceBound/fileNotifications/{lock}/abandon", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/messages/serviceBound/fileNotifications/{lock}/abandon", tag = "service",
     operation_id = "abandonFileNotification",
     params(("lock" = String, Path, description = "The token from `ETag`")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 412, body = ErrorBody)))]
+        (status = 412, body = ErrorBody))))]
 pub(crate) async fn abandon(call: Call) -> Answer {
     settle(&call, Settlement::Abandon).await
 }

@@ -3,14 +3,15 @@
 use roost_admin::{FileObjectStoreStatus, FileReplicaStatus, FileStatus};
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
 /// Reads the totals of the hub's files, and the health of their replicas and of the object store. Roost's own.
-#[utoipa::path(get, path = "/admin/files-status", tag = "service", operation_id = "getFileStatus",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/files-status", tag = "service", operation_id = "getFileStatus",
     responses(
         (status = 200, body = FileStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let (status, settings) = (call.hub().file_status().await?, call.hub().file_settings());
     let (totals, (since, failure)) = (status.totals, status.copy_failure.unzip());

@@ -7,16 +7,17 @@ use roost_model::DeviceId;
 use roost_model::file::{CONTAINER, FileRefusal};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use super::blob::sas_token;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::headers;
 use crate::respond::{self, Answer};
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct FileUploadRequest {
     /// The file's name within the device's folder. It may have slashes.
@@ -24,7 +25,8 @@ struct FileUploadRequest {
 }
 
 /// The parts of the URL `https://{hostName}/{containerName}/{blobName}{sasToken}`.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct FileUploadTarget {
     /// Names the upload in the device's report.
@@ -37,29 +39,30 @@ struct FileUploadTarget {
     sas_token: String,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct FileUploadResult {
     /// Required unless it is in the path.
     correlation_id: Option<String>,
     is_success: bool,
     /// Logged if the upload has failed.
-    #[schema(value_type = Option<i32>)]
+    #[cfg_attr(test, schema(value_type = Option<i32>))]
     status_code: Option<Value>,
     /// Logged if the upload has failed.
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     status_description: Option<Value>,
 }
 
 /// Starts an upload, and answers with the URL at which the device writes the file.
-#[utoipa::path(post, path = "/devices/{id}/files", tag = "device", operation_id = "startFileUpload",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/files", tag = "device", operation_id = "startFileUpload",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     request_body = FileUploadRequest,
     responses(
         (status = 200, body = FileUploadTarget), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The device has too many unfinished uploads (403006), or the hub has no room \
             (403002)", body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn start(mut call: Call) -> Answer {
     let device = authenticate(&call).await?;
     let request: FileUploadRequest = call.json().await?;
@@ -74,14 +77,14 @@ pub(crate) async fn start(mut call: Call) -> Answer {
 }
 
 /// Reports the result of an upload. After a success the back end is notified.
-#[utoipa::path(post, path = "/devices/{id}/files/notifications", tag = "device", operation_id = "finishFileUpload",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/files/notifications", tag = "device", operation_id = "finishFileUpload",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     request_body = FileUploadResult,
     responses(
         (status = 204),
         (status = 400, description = "The upload is unknown (400015), has expired (400016), or has no file although \
             it is reported as a success", body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn finish(mut call: Call) -> Answer {
     let device = authenticate(&call).await?;
     let result: FileUploadResult = call.json().await?;
@@ -106,14 +109,14 @@ pub(crate) async fn finish(mut call: Call) -> Answer {
 }
 
 /// Reports the result of the upload that the path names.
-#[utoipa::path(post, path = "/devices/{id}/files/notifications/{correlationId}", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/files/notifications/{correlationId}", tag = "device",
     operation_id = "finishNamedFileUpload",
     params(("id" = String, Path, description = "Device id, case-sensitive"),
         ("correlationId" = String, Path, description = "From the upload's start")),
     request_body = FileUploadResult,
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn finish_named(call: Call) -> Answer {
     finish(call).await
 }

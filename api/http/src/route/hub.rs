@@ -7,24 +7,25 @@ use serde_json::{Map, Value};
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::{ErrorBody, HubSchema};
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
 use crate::respond::{self, Answer};
 
 /// Reads the configuration of the hub. Roost's own.
-#[utoipa::path(get, path = "/admin/hub", tag = "admin", operation_id = "getHub",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hub", tag = "admin", operation_id = "getHub",
     responses(
         (status = 200, body = HubSchema, headers(("ETag" = String))),
         (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     hub_response(&call.hub().settings()?)
 }
 
 /// Changes the configuration of the hub: all that the request names, or nothing. In force at every node
 /// when the answer comes. Roost's own.
-#[utoipa::path(patch, path = "/admin/hub", tag = "admin", operation_id = "updateHub",
+#[cfg_attr(test, utoipa::path(patch, path = "/admin/hub", tag = "admin", operation_id = "updateHub",
     params(("If-Match" = Option<String>, Header, description = "The tag of the version to change")),
     request_body = HubSchema,
     responses(
@@ -32,7 +33,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, description = "Something that is no setting, or cannot be so; nothing was changed",
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn patch(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let changes: Map<String, Value> = call.json().await?;

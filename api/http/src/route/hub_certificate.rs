@@ -5,16 +5,17 @@ use roost_edge::CertificateSummary;
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
 
 /// Describes the hub's own server certificate; its key is never shown. Roost's own.
-#[utoipa::path(get, path = "/admin/hub/certificate", tag = "admin",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hub/certificate", tag = "admin",
     operation_id = "getHubCertificate",
     responses(
         (status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let text = "the hub has no certificate of its own: clients see the node's";
     let summary = call
@@ -28,12 +29,12 @@ pub(crate) async fn get(call: Call) -> Answer {
 ///
 /// New handshakes see it if their server name (SNI) is the hub's name, or an alias that the node's certificate does not
 /// cover. It must be valid now and for one of these; with its key it has at most 32 KiB.
-#[utoipa::path(put, path = "/admin/hub/certificate", tag = "admin",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/hub/certificate", tag = "admin",
     operation_id = "putHubCertificate", request_body = NewHubCertificate,
     responses(
         (status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let request: NewHubCertificate = call.json().await?;
     let (Some(chain_pem), Some(key_pem)) = (request.certificate, request.key) else {
@@ -54,11 +55,11 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Removes the hub's own server certificate, if it has one; new handshakes see the node's. Roost's own.
-#[utoipa::path(delete, path = "/admin/hub/certificate", tag = "admin",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/hub/certificate", tag = "admin",
     operation_id = "deleteHubCertificate",
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     store_certificate(&call, None).await?;
     respond::nothing()

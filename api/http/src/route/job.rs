@@ -10,6 +10,7 @@ use serde_json::json;
 use self::document::{JobDocument, JobRequest, parse_kind, preview_document};
 use super::twin_query::{CONTINUATION, ITEM_TYPE, page_size, text};
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
@@ -27,7 +28,7 @@ const STATUSES: [&str; 8] = [
 ];
 
 /// Schedules a twin update or a direct method for many devices.
-#[utoipa::path(put, path = "/jobs/v2/{id}", tag = "service", operation_id = "createJob",
+#[cfg_attr(test, utoipa::path(put, path = "/jobs/v2/{id}", tag = "service", operation_id = "createJob",
     params(("id" = String, Path, description = "Job id, case-sensitive"),
         ("dryRun" = Option<bool>, Query, description = "Roost's own: counts the targets, and stores nothing")),
     request_body = JobRequest,
@@ -35,7 +36,7 @@ const STATUSES: [&str; 8] = [
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, description = "The id is taken (409104), or the upgrade is unfinished", body = ErrorBody),
         (status = 429, description = "Too many jobs are queued or running", body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let (id, is_dry_run) = (id(&call)?, call.query.flag("dryRun")?);
     let request: JobRequest = call.json_to_pass_on().await?;
@@ -48,11 +49,11 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Reads a job with its present counts. For an import or export job the status is `unknown`.
-#[utoipa::path(get, path = "/jobs/v2/{id}", tag = "service", operation_id = "getJob",
+#[cfg_attr(test, utoipa::path(get, path = "/jobs/v2/{id}", tag = "service", operation_id = "getJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let id = id(&call)?;
     if let Some(view) = call.hub().job(&id).await? {
@@ -77,13 +78,13 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Lists jobs, the newest first.
-#[utoipa::path(get, path = "/jobs/v2/query", tag = "service", operation_id = "listJobs",
+#[cfg_attr(test, utoipa::path(get, path = "/jobs/v2/query", tag = "service", operation_id = "listJobs",
     params(("jobType" = Option<String>, Query), ("jobStatus" = Option<String>, Query),
         ("x-ms-max-item-count" = Option<u32>, Header, description = "At most 100"),
         ("x-ms-continuation" = Option<String>, Header, description = "From the answer before")),
     responses(
         (status = 200, body = Vec<JobDocument>, headers(("x-ms-continuation" = String))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let given = |name| Ok::<_, ApiError>(call.query.get(name)?.filter(|text| !text.is_empty()));
     let kind = given("jobType")?.map(|text| parse_kind("jobType", text).ok());
@@ -123,12 +124,12 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Cancels a job. No device starts after the answer.
-#[utoipa::path(post, path = "/jobs/v2/{id}/cancel", tag = "service", operation_id = "cancelJob",
+#[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/cancel", tag = "service", operation_id = "cancelJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
-        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody)))]
+        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
 pub(crate) async fn cancel(call: Call) -> Answer {
     respond::document(&JobDocument::from(
         call.hub().cancel_job(&id(&call)?).await?,
@@ -136,23 +137,23 @@ pub(crate) async fn cancel(call: Call) -> Answer {
 }
 
 /// Pauses a job. No device starts after the answer; those that have started go on. Roost's own.
-#[utoipa::path(post, path = "/jobs/v2/{id}/pause", tag = "service", operation_id = "pauseJob",
+#[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/pause", tag = "service", operation_id = "pauseJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
-        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody)))]
+        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
 pub(crate) async fn pause(call: Call) -> Answer {
     respond::document(&JobDocument::from(call.hub().pause_job(&id(&call)?).await?))
 }
 
 /// Resumes a paused job. A rollout counts its failures anew. Roost's own.
-#[utoipa::path(post, path = "/jobs/v2/{id}/resume", tag = "service", operation_id = "resumeJob",
+#[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/resume", tag = "service", operation_id = "resumeJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
-        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody)))]
+        (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
 pub(crate) async fn resume(call: Call) -> Answer {
     respond::document(&JobDocument::from(
         call.hub().resume_job(&id(&call)?).await?,

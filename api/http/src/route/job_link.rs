@@ -4,32 +4,33 @@ use roost_model::Identity;
 use roost_model::job::JobId;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::files;
 use crate::respond::{self, Answer};
 
 /// Gives a new link to a file that a job has handed to the device. Roost's own.
-#[utoipa::path(get, path = "/devices/{id}/jobs/{jobId}/files/{path}", tag = "device", operation_id = "renewDeviceLink",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/jobs/{jobId}/files/{path}", tag = "device", operation_id = "renewDeviceLink",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("jobId" = String, Path),
         ("path" = String, Path, description = "The file's name, with slashes")),
     responses(
         (status = 200, description = "`url`, `size`, `sha256` and `expires`", body = serde_json::Value),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn device(call: Call) -> Answer {
     renew(&call, call.device()?).await
 }
 
 /// Gives a new link to a file that a job has handed to the module. Roost's own.
-#[utoipa::path(get, path = "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}", tag = "device",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}", tag = "device",
     operation_id = "renewModuleLink",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("mid" = String, Path),
         ("jobId" = String, Path), ("path" = String, Path, description = "The file's name, with slashes")),
     responses(
         (status = 200, description = "`url`, `size`, `sha256` and `expires`", body = serde_json::Value),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn module(call: Call) -> Answer {
     renew(&call, call.module()?).await
 }

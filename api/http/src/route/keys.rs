@@ -5,13 +5,15 @@ use roost_model::ErrorCode;
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{ErrorBody, RegenerateKeysRequest, RegenerateKeysResult};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{RegenerateKeysRequest, RegenerateKeysResult};
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Replaces or swaps the keys of up to 100 devices and modules; connections that rest on a replaced
 /// key end.
-#[utoipa::path(post, path = "/devices/keys/regenerate", tag = "registry",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/keys/regenerate", tag = "registry",
     operation_id = "regenerateKeys",
     request_body = RegenerateKeysRequest,
     responses(
@@ -19,7 +21,7 @@ use crate::respond::{self, Answer};
         (status = 207, description = "Some failed", body = RegenerateKeysResult),
         (status = 400, description = "All failed, or the request itself is wrong",
             body = RegenerateKeysResult),
-        (status = 401, body = ErrorBody)))]
+        (status = 401, body = ErrorBody))))]
 pub(crate) async fn regenerate(mut call: Call) -> Answer {
     let request: RegenerateKeysRequest = call.json().await?;
     let which = request.which()?;

@@ -6,6 +6,7 @@ mod request;
 use roost_model::Identity;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
@@ -13,7 +14,7 @@ use answer::MethodAnswerDocument;
 pub(crate) use request::MethodRequest;
 
 /// Has a device do something and waits for its answer.
-#[utoipa::path(post, path = "/twins/{id}/methods", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/methods", tag = "service",
     operation_id = "invokeDeviceMethod",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     request_body = MethodRequest,
@@ -28,14 +29,14 @@ pub(crate) use request::MethodRequest;
         (status = 413, description = "The payload is too large", body = ErrorBody),
         (status = 502, description = "The device's answer is not JSON, or too large",
             body = ErrorBody),
-        (status = 504, description = "The device did not answer in time", body = ErrorBody)))]
+        (status = 504, description = "The device did not answer in time", body = ErrorBody))))]
 pub(crate) async fn invoke_device(call: Call) -> Answer {
     let device = call.device()?;
     invoke(call, device).await
 }
 
 /// Has a module do something and waits for its answer.
-#[utoipa::path(post, path = "/twins/{id}/modules/{mid}/methods", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/modules/{mid}/methods", tag = "service",
     operation_id = "invokeModuleMethod",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -52,7 +53,7 @@ pub(crate) async fn invoke_device(call: Call) -> Answer {
         (status = 413, description = "The payload is too large", body = ErrorBody),
         (status = 502, description = "The module's answer is not JSON, or too large",
             body = ErrorBody),
-        (status = 504, description = "The module did not answer in time", body = ErrorBody)))]
+        (status = 504, description = "The module did not answer in time", body = ErrorBody))))]
 pub(crate) async fn invoke_module(call: Call) -> Answer {
     let module = call.module()?;
     invoke(call, module).await

@@ -5,7 +5,9 @@ use roost_actors::client::{IdentityDraft, IdentityView};
 use roost_model::{Authentication, DeviceId, Identity, ModuleId, Precondition};
 
 use crate::call::Call;
-use crate::dto::{AuthenticationRequest, ErrorBody, ModuleDocument, ModuleRequest};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{AuthenticationRequest, ModuleDocument, ModuleRequest};
 use crate::error::ApiError;
 use crate::headers::{if_match, if_none_match};
 use crate::respond::Answer;
@@ -17,20 +19,20 @@ const IDENTITY_SERVICE_VERSION: &str = "2017-11-08-preview";
 
 /// Lists the modules of a device. The device may do so with its own credential, and likewise read, change and
 /// delete them.
-#[utoipa::path(get, path = "/devices/{id}/modules", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules", tag = "registry",
     operation_id = "listModules",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, body = Vec<ModuleDocument>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let views = call.hub().modules(&call.device()?).await?;
     respond::document(&views.iter().map(ModuleDocument::from).collect::<Vec<_>>())
 }
 
 /// Reads a module.
-#[utoipa::path(get, path = "/devices/{id}/modules/{mid}", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}", tag = "registry",
     operation_id = "getModule",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -40,7 +42,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = ModuleDocument, headers(("ETag" = String))),
         (status = 304, description = "It is this version still"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let view = call.hub().identity(&call.module()?).await?;
     if if_none_match(call.headers(), view.record.etag) {
@@ -50,7 +52,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Creates a module, or updates one when the request has `If-Match`.
-#[utoipa::path(put, path = "/devices/{id}/modules/{mid}", tag = "registry",
+#[cfg_attr(test, utoipa::path(put, path = "/devices/{id}/modules/{mid}", tag = "registry",
     operation_id = "putModule",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -65,7 +67,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 404, description = "No such device or module", body = ErrorBody),
         (status = 409, description = "Creation of a module that is there", body = ErrorBody),
         (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "Device or hub has as many as it may", body = ErrorBody)))]
+        (status = 413, description = "Device or hub has as many as it may", body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let (device, module) = call.module_id()?;
     let request: ModuleRequest = call.json().await?;
@@ -107,7 +109,7 @@ pub(super) async fn store(
 }
 
 /// Deletes a module and its keys; its connections end.
-#[utoipa::path(delete, path = "/devices/{id}/modules/{mid}", tag = "registry",
+#[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/modules/{mid}", tag = "registry",
     operation_id = "deleteModule",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -116,7 +118,7 @@ pub(super) async fn store(
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
-        (status = 412, body = ErrorBody)))]
+        (status = 412, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     call.hub()

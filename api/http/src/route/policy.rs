@@ -7,16 +7,18 @@ use roost_model::{KeySlot, Precondition, SharedAccessPolicy};
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{ErrorBody, check_policy};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::check_policy;
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
 use crate::respond::{self, Answer};
 
 /// Lists the shared access policies, without their keys. Roost's own.
-#[utoipa::path(get, path = "/admin/policies", tag = "admin", operation_id = "listPolicies",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/policies", tag = "admin", operation_id = "listPolicies",
     responses(
         (status = 200, body = Vec<Policy>),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let policies = call.hub().policies();
     let documents: Vec<_> = policies.iter().map(Policy::without_keys).collect();
@@ -24,19 +26,19 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Reads a shared access policy with its keys. Roost's own.
-#[utoipa::path(get, path = "/admin/policies/{name}", tag = "admin", operation_id = "getPolicy",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/policies/{name}", tag = "admin", operation_id = "getPolicy",
     params(("name" = String, Path, description = "Name of the policy, case-sensitive")),
     responses(
         (status = 200, body = Policy, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     policy_response(StatusCode::OK, &existing(&call)?)
 }
 
 /// Creates or changes a shared access policy. Keys that are not given stay, or are made. When the answer comes, it is
 /// in force at every node, and the sessions that it revokes are closed. Roost's own.
-#[utoipa::path(put, path = "/admin/policies/{name}", tag = "admin", operation_id = "putPolicy",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/policies/{name}", tag = "admin", operation_id = "putPolicy",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
         ("If-Match" = Option<String>, Header,
@@ -48,7 +50,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, description = "Not a policy, more policies than there may be, or nobody could \
             change policies any more", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let request: PolicyUpdate = call.json().await?;
@@ -63,7 +65,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Deletes a shared access policy; the last one with all permissions stays. Roost's own.
-#[utoipa::path(delete, path = "/admin/policies/{name}", tag = "admin",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/policies/{name}", tag = "admin",
     operation_id = "deletePolicy",
     params(
         ("name" = String, Path, description = "Name of the policy, case-sensitive"),
@@ -71,7 +73,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let policy = existing(&call)?;
@@ -81,7 +83,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 
 /// Replaces one key of a shared access policy by a new one; the other stays. Sessions of devices that
 /// were opened with the old key are cut when the answer comes. Roost's own.
-#[utoipa::path(post, path = "/admin/policies/{name}/keys/{key}/regenerate", tag = "admin",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/policies/{name}/keys/{key}/regenerate", tag = "admin",
     operation_id = "regeneratePolicyKey",
     params(
         ("name" = String, Path, description = "Name of the policy, case-sensitive"),
@@ -91,7 +93,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 200, body = Policy, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn regenerate(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let slot = KeySlot::parse(call.params.get("key"))

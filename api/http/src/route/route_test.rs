@@ -11,29 +11,30 @@ use roost_model::routing::{
 use roost_model::{ErrorCode, MessageSource, PartitionId, SequenceNumber};
 use serde::Deserialize;
 use serde_json::Value as Json;
-use utoipa::ToSchema;
 
 use super::routing_dead_letters::parse_event;
 use super::routing_health::variant_name;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::offload;
 use crate::respond::{self, Answer};
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = RouteTest)]
+#[cfg_attr(test, schema(as = RouteTest))]
 struct TestRequest {
     /// For `$testnew`; whether it is enabled does not count.
-    #[schema(value_type = Option<roost_admin::Route>)]
+    #[cfg_attr(test, schema(value_type = Option<roost_admin::Route>))]
     route: Option<Route>,
     /// For `$testall`; `DeviceMessages` if absent.
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     routing_source: Option<RouteSource>,
     message: Option<RouteTestMessage>,
     /// With `tags` and `properties`.
-    #[schema(value_type = Option<Object>)]
+    #[cfg_attr(test, schema(value_type = Option<Object>))]
     twin: Option<Json>,
     /// Instead of `message` and `twin`: `{partition}-{sequence}` or `latest`, with its sender's present twin.
     event: Option<String>,
@@ -46,11 +47,11 @@ enum Trial {
 }
 
 /// Tries one route that need not be saved. Roost's own.
-#[utoipa::path(post, path = "/admin/routing/routes/$testnew", tag = "admin", operation_id = "testRoute",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/routing/routes/$testnew", tag = "admin", operation_id = "testRoute",
     request_body = TestRequest,
     responses(
         (status = 200, body = RouteTestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn one(mut call: Call) -> Answer {
     let mut request: TestRequest = call.json_to_pass_on().await?;
     let route = request
@@ -76,11 +77,11 @@ fn try_one(route: &Route, trial: &Trial, twin: &Json) -> RouteTestResult {
 }
 
 /// Tries all enabled routes of the hub. Roost's own.
-#[utoipa::path(post, path = "/admin/routing/routes/$testall", tag = "admin", operation_id = "testAllRoutes",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/routing/routes/$testall", tag = "admin", operation_id = "testAllRoutes",
     request_body = TestRequest,
     responses(
         (status = 200, body = RouteTestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn all(mut call: Call) -> Answer {
     let request: TestRequest = call.json_to_pass_on().await?;
     if request.route.is_some() {

@@ -6,29 +6,30 @@ use roost_model::routing::{HubRouting, Routing};
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::headers::if_match;
 use crate::offload;
 use crate::respond::{self, Answer};
 
 /// Reads the hub's routing. Roost's own.
-#[utoipa::path(get, path = "/admin/routing", tag = "admin", operation_id = "getRouting",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/routing", tag = "admin", operation_id = "getRouting",
     responses(
         (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     routing_response(&call.hub().routing())
 }
 
 /// Replaces the hub's routing. In force in every partition when the answer comes. Roost's own.
-#[utoipa::path(put, path = "/admin/routing", tag = "admin", operation_id = "putRouting",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/routing", tag = "admin", operation_id = "putRouting",
     params(("If-Match" = Option<String>, Header, description = "The tag of the version to replace")),
     request_body = roost_admin::Routing,
     responses(
         (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
         (status = 400, description = "The first fault, with its place; nothing was changed", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let document: Routing = call.json().await?;

@@ -6,18 +6,19 @@ use roost_model::{PartitionId, SequenceNumber};
 use super::routing_health::dead_letter;
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
 
 /// Dead-letters an event that waits for an endpoint, which then goes on with the next one. Roost's own.
-#[utoipa::path(post, path = "/admin/routing/endpoints/{name}/skip", tag = "admin", operation_id = "skipRoutedEvent",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/routing/endpoints/{name}/skip", tag = "admin", operation_id = "skipRoutedEvent",
     params(("name" = String, Path, description = "The endpoint"),
         ("event" = String, Query, description = "Partition and sequence number, as in 2-1041")),
     responses(
         (status = 204, description = "The event is a dead letter"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn skip(call: Call) -> Answer {
     let (partition, sequence) =
         event(&call, "event")?.ok_or_else(|| ApiError::missing("`event` is missing"))?;
@@ -29,12 +30,12 @@ pub(crate) async fn skip(call: Call) -> Answer {
 }
 
 /// Lists an endpoint's dead letters whose events retention still keeps. Roost's own.
-#[utoipa::path(get, path = "/admin/routing/endpoints/{name}/deadLetters", tag = "admin", operation_id = "listEndpointDeadLetters",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/routing/endpoints/{name}/deadLetters", tag = "admin", operation_id = "listEndpointDeadLetters",
     params(("name" = String, Path, description = "The endpoint"),
         ("from" = Option<String>, Query, description = "`next` of the page before")),
     responses(
         (status = 200, body = EndpointDeadLetters), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let from = event(&call, "from")?.unwrap_or((PartitionId(0), SequenceNumber::FIRST));
     let Some((partition, page)) = call
@@ -56,13 +57,13 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Has an endpoint's dead letters sent again. Each leaves the list when the endpoint has taken it. Roost's own.
-#[utoipa::path(post, path = "/admin/routing/endpoints/{name}/deadLetters/resend", tag = "admin", operation_id = "resendEndpointDeadLetters",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/routing/endpoints/{name}/deadLetters/resend", tag = "admin", operation_id = "resendEndpointDeadLetters",
     params(("name" = String, Path, description = "The endpoint"),
         ("event" = Option<String>, Query, description = "One of them, as in 2-1041; all if absent")),
     responses(
         (status = 204, description = "They are being sent"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, description = "There is no such dead letter", body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn resend(call: Call) -> Answer {
     let (name, event) = (call.params.get("name"), event(&call, "event")?);
     if call.hub().resend_routed_dead_letters(name, event).await? {

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
@@ -19,10 +20,10 @@ use crate::respond::{self, Answer};
 const LAST_SECOND: u64 = 253_402_300_799;
 
 /// Tells how each endpoint of the hub's routing fares. Roost's own.
-#[utoipa::path(get, path = "/admin/routing/health", tag = "admin", operation_id = "getRoutingHealth",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/routing/health", tag = "admin", operation_id = "getRoutingHealth",
     responses(
         (status = 200, body = RoutingHealth), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let all = call.hub().routing_health().await?.into_iter();
     respond::document(&RoutingHealth {

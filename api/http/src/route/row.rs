@@ -191,6 +191,7 @@ macro_rules! routes {
             handler: |call| Box::pin($resource::$handler(call)),
         },)*];
 
+        #[cfg(test)]
         #[derive(utoipa::OpenApi)]
         #[openapi(paths($($resource::$handler),*))]
         pub(crate) struct Operations;

@@ -1,15 +1,17 @@
 //! `/statistics`: counts of devices and connections.
 
 use crate::call::Call;
-use crate::dto::{ErrorBody, RegistryStatisticsDocument, ServiceStatisticsDocument};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{RegistryStatisticsDocument, ServiceStatisticsDocument};
 use crate::respond::{self, Answer};
 
 /// Counts the devices of the registry.
-#[utoipa::path(get, path = "/statistics/devices", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/statistics/devices", tag = "registry",
     operation_id = "getRegistryStatistics",
     responses(
         (status = 200, body = RegistryStatisticsDocument),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn devices(call: Call) -> Answer {
     let statistics = call.hub().statistics().await?;
     respond::document(&RegistryStatisticsDocument {
@@ -20,11 +22,11 @@ pub(crate) async fn devices(call: Call) -> Answer {
 }
 
 /// Counts the devices that are connected.
-#[utoipa::path(get, path = "/statistics/service", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/statistics/service", tag = "registry",
     operation_id = "getServiceStatistics",
     responses(
         (status = 200, body = ServiceStatisticsDocument),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn service(call: Call) -> Answer {
     let statistics = call.hub().statistics().await?;
     respond::document(&ServiceStatisticsDocument {

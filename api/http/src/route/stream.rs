@@ -11,6 +11,7 @@ use roost_model::limits::{MAX_STREAM_NAME_CHARS, STREAM_HANDSHAKE_SECONDS};
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::headers;
@@ -23,7 +24,7 @@ const ACCEPTED_HEADER: &str = "iothub-streaming-is-accepted";
 const MAX_TIMEOUT_SECONDS: u64 = 300;
 
 /// Asks a device for a stream and waits for its answer.
-#[utoipa::path(post, path = "/twins/{id}/streams/{name}", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/streams/{name}", tag = "service",
     operation_id = "requestDeviceStream",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -42,14 +43,14 @@ const MAX_TIMEOUT_SECONDS: u64 = 300;
         (status = 404, description = "404001: no such device. 404103: it is not online", body = ErrorBody),
         (status = 409, description = "The cluster's upgrade is not finished", body = ErrorBody),
         (status = 429, description = "A limit in the settings `tunnels` is reached", body = ErrorBody),
-        (status = 504, description = "The device did not answer in time", body = ErrorBody)))]
+        (status = 504, description = "The device did not answer in time", body = ErrorBody))))]
 pub(crate) async fn request_device(call: Call) -> Answer {
     let device = call.device()?;
     request(call, device).await
 }
 
 /// Asks a module for a stream and waits for its answer, with the same headers as for a device.
-#[utoipa::path(post, path = "/twins/{id}/modules/{mid}/streams/{name}", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/modules/{mid}/streams/{name}", tag = "service",
     operation_id = "requestModuleStream",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -59,28 +60,28 @@ pub(crate) async fn request_device(call: Call) -> Answer {
         (status = 200, description = "The module has accepted or rejected the stream"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, description = "404010: no such module. 404103: it is not online", body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 429, body = ErrorBody), (status = 504, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 429, body = ErrorBody), (status = 504, body = ErrorBody))))]
 pub(crate) async fn request_module(call: Call) -> Answer {
     let module = call.module()?;
     request(call, module).await
 }
 
 /// Lists the hub's open streams, the oldest first. Roost's own.
-#[utoipa::path(get, path = "/admin/streams", tag = "service", operation_id = "listStreams",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/streams", tag = "service", operation_id = "listStreams",
     responses(
         (status = 200, body = Vec<DeviceStream>), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody)))]
+        (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let streams = call.hub().list_streams().await.into_iter();
     respond::document(&Vec::from_iter(streams.map(DeviceStream::from)))
 }
 
 /// Closes both ends of a stream. Roost's own.
-#[utoipa::path(delete, path = "/admin/streams/{stream}", tag = "service", operation_id = "closeStream",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/streams/{stream}", tag = "service", operation_id = "closeStream",
     params(("stream" = String, Path, description = "The stream's id")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn close(call: Call) -> Answer {
     let id = call.params.get("stream").parse::<StreamId>();
     let id = id.map_err(|error| ApiError::invalid(error.to_string()))?;

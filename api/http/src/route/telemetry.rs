@@ -5,9 +5,12 @@ use roost_edge::SendRequest;
 use roost_model::{Event, Identity};
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::{ErrorBody, RawBody};
 use crate::error::ApiError;
-use crate::message::{BATCH_CONTENT_TYPE, BatchItem, parse_batch, parse_single};
+#[cfg(test)]
+use crate::message::BatchItem;
+use crate::message::{BATCH_CONTENT_TYPE, parse_batch, parse_single};
 use crate::respond::Answer;
 use crate::{headers, offload, respond};
 
@@ -17,7 +20,7 @@ use crate::{headers, offload, respond};
 /// `iothub-userid`, `iothub-contenttype`, `iothub-contentencoding`, `iothub-app-<name>`, others).
 /// With the content type of a batch all messages are stored or none. 204 means that they are
 /// durable on a majority.
-#[utoipa::path(post, path = "/devices/{id}/messages/events", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/events", tag = "device",
     operation_id = "sendDeviceEvents",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     request_body(content(
@@ -27,14 +30,14 @@ use crate::{headers, offload, respond};
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 415, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn post_device(call: Call) -> Answer {
     let identity = call.device()?;
     post(call, identity).await
 }
 
 /// Sends a message, or a batch of them, as a module.
-#[utoipa::path(post, path = "/devices/{id}/modules/{mid}/messages/events", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/modules/{mid}/messages/events", tag = "device",
     operation_id = "sendModuleEvents",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -46,7 +49,7 @@ pub(crate) async fn post_device(call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 415, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn post_module(call: Call) -> Answer {
     let identity = call.module()?;
     post(call, identity).await

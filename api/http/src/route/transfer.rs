@@ -5,7 +5,9 @@ use actix_web::http::header::{CONTENT_TYPE, HeaderName};
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{Contents, ErrorBody, ExportLine, ImportReport, ImportRequest};
+use crate::dto::Contents;
+#[cfg(test)]
+use crate::dto::{ErrorBody, ExportLine, ImportReport, ImportRequest};
 use crate::respond::Answer;
 use crate::{body, export, import};
 
@@ -19,7 +21,7 @@ const LEFT_OUT: HeaderName = HeaderName::from_static("roost-left-out");
 /// Each partition of the hub is shown as it was at one moment, unless its leader changes meanwhile.
 /// When the export cannot be completed, the connection is cut before the body's end.
 /// Twins are in it only if the policy has ServiceConnect as well.
-#[utoipa::path(get, path = "/admin/export", tag = "registry", operation_id = "exportDevices",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/export", tag = "registry", operation_id = "exportDevices",
     params(("excludeKeys" = Option<bool>, Query,
         description = "Leaves out keys and thumbprints; false when absent")),
     responses(
@@ -27,7 +29,7 @@ const LEFT_OUT: HeaderName = HeaderName::from_static("roost-left-out");
             body = ExportLine, headers(("roost-left-out" = String,
                 description = "`twins` for a policy without ServiceConnect"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn export(call: Call) -> Answer {
     let caller = call.caller();
     let contents = Contents {
@@ -50,7 +52,7 @@ pub(crate) async fn export(call: Call) -> Answer {
 /// The answer begins at once and goes on until everything is done. A line that fails is told and
 /// counted, the others are done. Lines about one device and its modules are done in their order.
 /// Lines with a twin need a policy with ServiceConnect as well.
-#[utoipa::path(post, path = "/admin/import", tag = "registry", operation_id = "importDevices",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/import", tag = "registry", operation_id = "importDevices",
     params(("firstLine" = Option<u64>, Query, minimum = 1,
         description = "The number of the body's first line; 1 when absent")),
     request_body(content = ImportRequest, content_type = LINES,
@@ -59,7 +61,7 @@ pub(crate) async fn export(call: Call) -> Answer {
         (status = 200, description = "One document a line; the last one has the type `result`",
             content_type = LINES, body = ImportReport),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn import(mut call: Call) -> Answer {
     let first = call.query.number("firstLine", 1..=u64::MAX, 1)?;
     body::refuse_compressed(&call.request)?;

@@ -4,18 +4,19 @@ use roost_model::job::{Container, TransferJob, TransferKind, TransferSpec, Trans
 use roost_model::routing::Secret;
 use roost_model::{ErrorCode, Permissions, Timestamp};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 use uuid::Uuid;
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 const MAX_NAME_BYTES: usize = 4096;
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct TransferJobRequest {
     /// `import` or `export`.
@@ -38,16 +39,17 @@ struct TransferJobRequest {
 }
 
 /// Its containers are never shown, because their URLs are secrets.
-#[derive(Serialize, ToSchema)]
-#[schema(as = TransferJob)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = TransferJob))]
 #[serde(rename_all = "camelCase")]
 struct TransferJobDocument {
     job_id: String,
     #[serde(rename = "type")]
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     kind: TransferKind,
     /// `enqueued`, `running`, `completed`, `failed` or `cancelled`. An import is completed even if lines have failed.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     status: TransferStatus,
     progress: u8,
     start_time_utc: String,
@@ -61,11 +63,11 @@ struct TransferJobDocument {
 
 /// Enqueues an import or an export. An import needs RegistryWrite; twins, configurations and the hub's own files need
 /// ServiceConnect.
-#[utoipa::path(post, path = "/jobs/create", tag = "registry", operation_id = "createTransferJob",
+#[cfg_attr(test, utoipa::path(post, path = "/jobs/create", tag = "registry", operation_id = "createTransferJob",
     request_body = TransferJobRequest,
     responses(
         (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 403, description = "Too many are enqueued", body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 403, description = "Too many are enqueued", body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn create(mut call: Call) -> Answer {
     let request: TransferJobRequest = call.json().await?;
     let (id, spec) = (Uuid::new_v4().to_string(), request.into_spec(&call)?);
@@ -80,34 +82,34 @@ pub(crate) async fn create(mut call: Call) -> Answer {
 }
 
 /// Lists the import and export jobs, the oldest first.
-#[utoipa::path(get, path = "/jobs", tag = "registry", operation_id = "listTransferJobs",
+#[cfg_attr(test, utoipa::path(get, path = "/jobs", tag = "registry", operation_id = "listTransferJobs",
     responses(
         (status = 200, body = Vec<TransferJobDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let jobs = call.hub().transfers().await?.into_iter();
     respond::document(&Vec::from_iter(jobs.map(TransferJobDocument::from)))
 }
 
 /// Reads an import or export job.
-#[utoipa::path(get, path = "/jobs/{id}", tag = "registry", operation_id = "getTransferJob",
+#[cfg_attr(test, utoipa::path(get, path = "/jobs/{id}", tag = "registry", operation_id = "getTransferJob",
     params(("id" = String, Path, description = "The id that the hub has chosen")),
     responses(
         (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&TransferJobDocument::from(find(&call).await?))
 }
 
 /// Cancels an import or export job. What an import has done stays, and lines that are under way may still be done.
-#[utoipa::path(delete, path = "/jobs/{id}", tag = "registry", operation_id = "cancelTransferJob",
+#[cfg_attr(test, utoipa::path(delete, path = "/jobs/{id}", tag = "registry", operation_id = "cancelTransferJob",
     params(("id" = String, Path, description = "The id that the hub has chosen")),
     responses(
         (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn cancel(call: Call) -> Answer {
     let mut job = find(&call).await?;
     while !job.has_ended() {

@@ -5,26 +5,28 @@ use roost_actors::client::TwinView;
 use roost_model::{Identity, Precondition};
 
 use crate::call::Call;
-use crate::dto::{ErrorBody, TwinDocumentSchema, TwinRequest};
+use crate::dto::TwinRequest;
+#[cfg(test)]
+use crate::dto::{ErrorBody, TwinDocumentSchema};
 use crate::error::ApiError;
 use crate::headers::if_match;
 use crate::respond::Answer;
 use crate::{offload, respond};
 
 /// Reads a device's twin.
-#[utoipa::path(get, path = "/twins/{id}", tag = "service", operation_id = "getTwin",
+#[cfg_attr(test, utoipa::path(get, path = "/twins/{id}", tag = "service", operation_id = "getTwin",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_device(call: Call) -> Answer {
     let device = call.device()?;
     get(&call, &device).await
 }
 
 /// Reads a module's twin.
-#[utoipa::path(get, path = "/twins/{id}/modules/{mid}", tag = "service",
+#[cfg_attr(test, utoipa::path(get, path = "/twins/{id}/modules/{mid}", tag = "service",
     operation_id = "getModuleTwin",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -32,14 +34,14 @@ pub(crate) async fn get_device(call: Call) -> Answer {
     responses(
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_module(call: Call) -> Answer {
     let module = call.module()?;
     get(&call, &module).await
 }
 
 /// Merges tags and desired properties into a device's twin.
-#[utoipa::path(patch, path = "/twins/{id}", tag = "service", operation_id = "updateTwin",
+#[cfg_attr(test, utoipa::path(patch, path = "/twins/{id}", tag = "service", operation_id = "updateTwin",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
@@ -51,14 +53,14 @@ pub(crate) async fn get_module(call: Call) -> Answer {
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody)))]
+        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
 pub(crate) async fn patch_device(call: Call) -> Answer {
     let device = call.device()?;
     change(call, device, false).await
 }
 
 /// Merges tags and desired properties into a module's twin.
-#[utoipa::path(patch, path = "/twins/{id}/modules/{mid}", tag = "service",
+#[cfg_attr(test, utoipa::path(patch, path = "/twins/{id}/modules/{mid}", tag = "service",
     operation_id = "updateModuleTwin",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -72,14 +74,14 @@ pub(crate) async fn patch_device(call: Call) -> Answer {
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody)))]
+        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
 pub(crate) async fn patch_module(call: Call) -> Answer {
     let module = call.module()?;
     change(call, module, false).await
 }
 
 /// Replaces tags or desired properties of a device's twin, or both; what is left out stays.
-#[utoipa::path(put, path = "/twins/{id}", tag = "service", operation_id = "replaceTwin",
+#[cfg_attr(test, utoipa::path(put, path = "/twins/{id}", tag = "service", operation_id = "replaceTwin",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
@@ -91,14 +93,14 @@ pub(crate) async fn patch_module(call: Call) -> Answer {
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody)))]
+        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
 pub(crate) async fn put_device(call: Call) -> Answer {
     let device = call.device()?;
     change(call, device, true).await
 }
 
 /// Replaces tags or desired properties of a module's twin, or both; what is left out stays.
-#[utoipa::path(put, path = "/twins/{id}/modules/{mid}", tag = "service",
+#[cfg_attr(test, utoipa::path(put, path = "/twins/{id}/modules/{mid}", tag = "service",
     operation_id = "replaceModuleTwin",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
@@ -112,7 +114,7 @@ pub(crate) async fn put_device(call: Call) -> Answer {
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody)))]
+        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
 pub(crate) async fn put_module(call: Call) -> Answer {
     let module = call.module()?;
     change(call, module, true).await

@@ -7,7 +7,9 @@ use roost_actors::QueryExplanation;
 use roost_model::limits::DEFAULT_QUERY_PAGE;
 
 use crate::call::Call;
-use crate::dto::{ErrorBody, QueryRequest};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::QueryRequest;
 use crate::error::{ApiError, JSON};
 use crate::offload;
 use crate::respond::Answer;
@@ -23,7 +25,7 @@ const COPYING: usize = 64;
 const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Queries twins of devices or modules. Beyond the service's language: ORDER BY, LIKE and TOP.
-#[utoipa::path(post, path = "/devices/query", tag = "service",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/query", tag = "service",
     operation_id = "queryTwins",
     params(
         ("x-ms-max-item-count" = Option<u32>, Header, minimum = 1,
@@ -40,7 +42,7 @@ const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
                 description = "Roost's own: how rows were found, and how many were looked at"))),
         (status = 400, body = ErrorBody,
             description = "Not a query; the text says which character is to blame"),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
     let limit = page_size(call.headers(), call.hub().limits().max_query_page)?;
     let continuation = text(call.headers(), &CONTINUATION)?;

@@ -1,29 +1,30 @@
 //! The WebSocket endpoints for MQTT and AMQP.
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::Answer;
 use crate::tunnel;
 
 /// Opens a WebSocket that carries MQTT or AMQP. The client authenticates inside, as it would without
 /// the WebSocket.
-#[utoipa::path(get, path = "/$iothub/websocket", tag = "device", operation_id = "openWebSocket",
+#[cfg_attr(test, utoipa::path(get, path = "/$iothub/websocket", tag = "device", operation_id = "openWebSocket",
     params(("Sec-WebSocket-Protocol" = String, Header,
         description = "`mqtt`, `AMQPWSB10` or `amqp`, in any case; echoed as offered")),
     security(()),
     responses(
-        (status = 101), (status = 400, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 101), (status = 400, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn open(call: Call) -> Answer {
     tunnelled(call).await
 }
 
 /// The same under the path that clients of Event Hubs and Service Bus know.
-#[utoipa::path(get, path = "/$servicebus/websocket", tag = "device",
+#[cfg_attr(test, utoipa::path(get, path = "/$servicebus/websocket", tag = "device",
     operation_id = "openServiceWebSocket",
     params(("Sec-WebSocket-Protocol" = String, Header, description = "`AMQPWSB10` or `amqp`")),
     security(()),
     responses(
-        (status = 101), (status = 400, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 101), (status = 400, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn open_for_readers(call: Call) -> Answer {
     tunnelled(call).await
 }

@@ -8,15 +8,16 @@ use roost_model::NodeId;
 use super::hubs::select_hub_of_path;
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Lists the addresses of all hubs. Roost's own.
-#[utoipa::path(get, path = "/admin/addresses", tag = "admin", operation_id = "listAddresses",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/addresses", tag = "admin", operation_id = "listAddresses",
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let addresses = call.on_cluster(|cluster| async move { cluster.addresses().await });
     let addresses = addresses.await?.into_iter().map(|status| AddressStatus {
@@ -32,12 +33,12 @@ pub(crate) async fn list(call: Call) -> Answer {
 /// Gives a hub an address; answers with all addresses once a node holds it. Roost's own.
 ///
 /// Refused with 409 if none of the hub's nodes may hold it, or another machine or hub has it.
-#[utoipa::path(put, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "addAddress",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "addAddress",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn add(mut call: Call) -> Answer {
     let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
     call.on_cluster(|cluster| async move {
@@ -51,12 +52,12 @@ pub(crate) async fn add(mut call: Call) -> Answer {
 }
 
 /// Takes an address from a hub, and ends the connections to it. Roost's own.
-#[utoipa::path(delete, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "removeAddress",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "removeAddress",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn remove(mut call: Call) -> Answer {
     let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
     call.on_cluster(|cluster| async move { cluster.remove_address(unit, ip).await })
@@ -67,13 +68,13 @@ pub(crate) async fn remove(mut call: Call) -> Answer {
 /// Moves an address to another of its hub's nodes; answers with all addresses once it is there. Roost's own.
 ///
 /// The connections to it end, so a request that came over this address gets no answer.
-#[utoipa::path(post, path = "/admin/hubs/{name}/addresses/{ip}/move", tag = "admin", operation_id = "moveAddress",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/addresses/{ip}/move", tag = "admin", operation_id = "moveAddress",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
     request_body = AddressMove,
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn relocate(mut call: Call) -> Answer {
     let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
     let to = call.json::<AddressMove>().await?.to.map(NodeId);
@@ -86,10 +87,10 @@ pub(crate) async fn relocate(mut call: Call) -> Answer {
 }
 
 /// Spreads the addresses evenly over the nodes of their hubs; answers with all addresses. Roost's own.
-#[utoipa::path(post, path = "/admin/addresses/spread", tag = "admin", operation_id = "spreadAddresses",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/addresses/spread", tag = "admin", operation_id = "spreadAddresses",
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn spread(call: Call) -> Answer {
     call.on_cluster(|cluster| async move { cluster.spread_addresses().await })
         .await??;

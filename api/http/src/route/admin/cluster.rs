@@ -1,12 +1,15 @@
 //! `/admin/cluster`: status, membership, upgrade and the cluster key.
 
-use roost_admin::{ClusterKey, ClusterLevel, ClusterStatus, JoinNode, ReplicaChecksums};
+use roost_admin::{ClusterKey, JoinNode};
+#[cfg(test)]
+use roost_admin::{ClusterLevel, ClusterStatus, ReplicaChecksums};
 use roost_cluster::new_cluster_key;
 use roost_model::NodeId;
 
 use crate::audit::Record;
 use crate::call::Call;
 use crate::credentials::connection_string;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
@@ -18,12 +21,12 @@ const MAX_ADDRESS_CHARS: usize = 259;
 ///
 /// `problems` names what is not as it should be, `notes` what else an operator should know. `needed` tells why a node
 /// must not be stopped at the moment, and is null where it may.
-#[utoipa::path(get, path = "/admin/cluster", tag = "admin", operation_id = "getCluster",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/cluster", tag = "admin", operation_id = "getCluster",
     params(("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
         (status = 200, body = ClusterStatus),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn status(mut call: Call) -> Answer {
     select_queried_hub(&mut call)?;
     respond::document(&call.admin()?.status().await?)
@@ -34,14 +37,14 @@ pub(crate) async fn status(mut call: Call) -> Answer {
 /// Gives a checksum of all rows by node, as of the same entry of the partition's log: equal
 /// replicas have equal ones. It is null for a node that does not answer. Every replica reads all
 /// its rows for it, which takes a while.
-#[utoipa::path(get, path = "/admin/cluster/partitions/{p}/checksums", tag = "admin",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/cluster/partitions/{p}/checksums", tag = "admin",
     operation_id = "compareReplicas",
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
         (status = 200, body = ReplicaChecksums), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn compare(mut call: Call) -> Answer {
     select_queried_hub(&mut call)?;
     let partition = call.partition()?;
@@ -51,12 +54,12 @@ pub(crate) async fn compare(mut call: Call) -> Answer {
 /// Takes a running node into the cluster; answers with the cluster as it then is. Roost's own.
 ///
 /// Refused with 409 when the node does not answer at the address.
-#[utoipa::path(post, path = "/admin/cluster/nodes", tag = "admin", operation_id = "joinNode",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/nodes", tag = "admin", operation_id = "joinNode",
     request_body = JoinNode,
     responses(
         (status = 200, body = ClusterStatus), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn join(mut call: Call) -> Answer {
     let request: JoinNode = call.json().await?;
     let (Some(id), Some(address)) = (request.id, request.address) else {
@@ -71,13 +74,13 @@ pub(crate) async fn join(mut call: Call) -> Answer {
 }
 
 /// Takes a node out of the cluster. Roost's own.
-#[utoipa::path(delete, path = "/admin/cluster/nodes/{id}", tag = "admin",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/cluster/nodes/{id}", tag = "admin",
     operation_id = "removeNode",
     params(("id" = u64, Path, description = "Id of the node")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn remove(call: Call) -> Answer {
     let text = call.params.get("id");
     let id = text
@@ -90,12 +93,12 @@ pub(crate) async fn remove(call: Call) -> Answer {
 /// Finishes an upgrade; answers with the level at which the cluster works then. Roost's own.
 ///
 /// Refused with 409 until every node runs the new release. Afterwards none can go back to the one before.
-#[utoipa::path(post, path = "/admin/cluster/upgrade", tag = "admin",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/upgrade", tag = "admin",
     operation_id = "finishUpgrade",
     responses(
         (status = 200, body = ClusterLevel), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn upgrade(call: Call) -> Answer {
     respond::document(&call.admin()?.upgrade().await?)
 }
@@ -103,11 +106,11 @@ pub(crate) async fn upgrade(call: Call) -> Answer {
 /// Makes the cluster key, or replaces it. Roost's own.
 ///
 /// From then on `/admin/cluster`, `/admin/hubs` and `/admin/addresses` accept only this key. It is shown once.
-#[utoipa::path(post, path = "/admin/cluster/key", tag = "admin", operation_id = "replaceClusterKey",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/key", tag = "admin", operation_id = "replaceClusterKey",
     responses(
         (status = 200, body = ClusterKey), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn replace_key(call: Call) -> Answer {
     let key = new_cluster_key();
     let connection_string = connection_string(&call.edge().hub(), &key);

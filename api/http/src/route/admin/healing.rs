@@ -7,14 +7,15 @@ use roost_admin::{Healing, HealingChange};
 use crate::admin::healing_document;
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Reads the setting for self-healing. Roost's own.
-#[utoipa::path(get, path = "/admin/cluster/healing", tag = "admin", operation_id = "getHealing",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/cluster/healing", tag = "admin", operation_id = "getHealing",
     responses(
-        (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&healing_document(call.edge().unit().cluster().healing()))
 }
@@ -22,11 +23,11 @@ pub(crate) async fn get(call: Call) -> Answer {
 /// Turns self-healing on or off, or changes its delay; answers with the whole setting. Roost's own.
 ///
 /// Refused with 409 until an upgrade is finished.
-#[utoipa::path(put, path = "/admin/cluster/healing", tag = "admin", operation_id = "setHealing",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/cluster/healing", tag = "admin", operation_id = "setHealing",
     request_body = HealingChange,
     responses(
         (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let HealingChange {
         enabled,

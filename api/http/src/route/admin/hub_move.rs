@@ -8,6 +8,7 @@ use super::hubs::{node_set, select_hub_of_path};
 use crate::admin::move_phase;
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
@@ -18,11 +19,11 @@ const LEAST_RATE: u64 = 64 << 10;
 /// Tells how far a hub's move is. Roost's own.
 ///
 /// 404 when the hub is not moving.
-#[utoipa::path(get, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "getHubMove",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "getHubMove",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
         (status = 200, body = MoveProgress), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
     let progress = call.on_cluster(|cluster| async move { cluster.move_progress(unit).await });
@@ -46,12 +47,12 @@ pub(crate) async fn get(mut call: Call) -> Answer {
 /// Refused with 409 while another move is under way, if a partition has no leader, and if a new node is down or lacks
 /// room. The same `to` with a `rate` changes the rate of the move that is under way. A hub that lives on these nodes
 /// already is only confined to them.
-#[utoipa::path(post, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "moveHub",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "moveHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     request_body = HubMove,
     responses(
         (status = 202, body = AcceptedMove), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn begin(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
     let request: HubMove = call.json().await?;
@@ -90,11 +91,11 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
 /// Gives a move up; the new nodes drop what they have. Roost's own.
 ///
 /// Refused with 409 once the move has switched to them.
-#[utoipa::path(delete, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "abortHubMove",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "abortHubMove",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn abort(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
     call.on_cluster(|cluster| async move { cluster.abort_move(unit).await })

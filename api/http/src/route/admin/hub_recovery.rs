@@ -13,10 +13,13 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::hubs::select_hub_of_path;
-use crate::admin::{RestoreOptions, RestoredHub};
+use crate::admin::RestoreOptions;
+#[cfg(test)]
+use crate::admin::RestoredHub;
 use crate::audit::Record;
 use crate::body;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::query::Query;
@@ -31,7 +34,7 @@ const READ_AHEAD: usize = 16;
 ///
 /// Refused with 400 if the backup is damaged or holds what no request could store, and with 409 if another hub has one
 /// of its names. The cluster is unchanged then.
-#[utoipa::path(post, path = "/admin/restore", tag = "admin", operation_id = "restoreHub",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/restore", tag = "admin", operation_id = "restoreHub",
     params(("name" = Option<String>, Query, description = "Another name; the hub then has no aliases"),
         ("nodes" = Option<String>, Query, description = "The nodes on which it is to live, such as `4,5,6`"),
         ("homes" = Option<bool>, Query, description = "Confines it to the nodes that the backup names"),
@@ -40,7 +43,7 @@ const READ_AHEAD: usize = 16;
     request_body(content_type = "application/octet-stream"),
     responses(
         (status = 201, body = RestoredHub), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn restore(mut call: Call) -> Answer {
     let options = restore_options(&call.query)?;
     body::refuse_compressed(&call.request)?;
@@ -85,11 +88,11 @@ fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
 /// Tells what a rescue of the hub would do, and changes nothing. Roost's own.
 ///
 /// Refused with 409 if the hub has its quorum.
-#[utoipa::path(get, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "planHubRescue",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "planHubRescue",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
         (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
     let plan =
@@ -100,12 +103,12 @@ pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
 /// Retires the lost nodes, and lets each partition without a quorum go on from its best replica. Roost's own.
 ///
 /// Writes that only the lost nodes had are given up. Refused with 409 unless the body names what the plan lists.
-#[utoipa::path(post, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "rescueHub",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "rescueHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     request_body = HubRescue,
     responses(
         (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn rescue(mut call: Call) -> Answer {
     let unit = select_hub_of_path(&mut call)?;
     let request: HubRescue = call.json().await?;

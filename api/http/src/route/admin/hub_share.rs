@@ -1,34 +1,37 @@
 //! The operator's say over a hub's share of the cluster: the names that it holds, and the ceilings of its settings.
 
-use roost_admin::{CeilingChanges, Ceilings};
+#[cfg(test)]
+use roost_admin::CeilingChanges;
+use roost_admin::Ceilings;
 use roost_model::{HubName, Precondition};
 use serde_json::{Map, Value, json};
 
 use super::hubs::select_hub_of_path;
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
 
 /// Reads the highest retention and limits that the hub's owner may set, by the names of the settings. Roost's own.
-#[utoipa::path(get, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "getHubCeilings",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "getHubCeilings",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
         (status = 200, body = Ceilings), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get_ceilings(mut call: Call) -> Answer {
     select_hub_of_path(&mut call)?;
     ceilings_response(call.hub().ceilings()?.to_json())
 }
 
 /// Sets ceilings, and lowers the hub's settings that are above them; `null` removes one. Roost's own.
-#[utoipa::path(patch, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "setHubCeilings",
+#[cfg_attr(test, utoipa::path(patch, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "setHubCeilings",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     request_body(content = CeilingChanges, example = json!({"retention.partition_size": "20 GiB", "limits.max_identities": 10000})),
     responses(
         (status = 200, body = Ceilings), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn set_ceilings(mut call: Call) -> Answer {
     select_hub_of_path(&mut call)?;
     let changes: Map<String, Value> = call.json().await?;
@@ -47,13 +50,13 @@ fn ceilings_response(ceilings: Map<String, Value>) -> Answer {
 /// Takes an alias from a hub, so that another one can have the name. Roost's own.
 ///
 /// A hub's name can be taken, too, if it has an alias: the first one becomes its name.
-#[utoipa::path(delete, path = "/admin/hubs/{name}/aliases/{alias}", tag = "admin", operation_id = "removeHubAlias",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/aliases/{alias}", tag = "admin", operation_id = "removeHubAlias",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("alias" = String, Path, description = "The alias that it is to lose")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn remove_alias(mut call: Call) -> Answer {
     select_hub_of_path(&mut call)?;
     let alias = HubName::parse(call.params.get("alias"))

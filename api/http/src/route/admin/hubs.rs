@@ -3,22 +3,26 @@
 use std::collections::BTreeSet;
 
 use actix_web::http::StatusCode;
-use roost_admin::{CreatedHub, HubStatus, NewHub};
+#[cfg(test)]
+use roost_admin::HubStatus;
+use roost_admin::{CreatedHub, NewHub};
 use roost_model::{NodeId, UnitId};
 
 use crate::admin::status_document;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::credentials::{connection_string, new_policies};
-use crate::dto::{ErrorBody, check_new_hub};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::check_new_hub;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Lists the hubs of the cluster. Roost's own.
-#[utoipa::path(get, path = "/admin/hubs", tag = "admin", operation_id = "listHubs",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hubs", tag = "admin", operation_id = "listHubs",
     responses(
         (status = 200, body = Vec<HubStatus>), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let survey = call.on_cluster(|cluster| async move { cluster.first_hub().survey().await });
     respond::document(&status_document(survey.await?).hubs)
@@ -27,12 +31,12 @@ pub(crate) async fn list(call: Call) -> Answer {
 /// Creates a hub with the default policies and settings. Roost's own.
 ///
 /// Refused with 409 if another hub has the name or an alias, and until the cluster key exists.
-#[utoipa::path(post, path = "/admin/hubs", tag = "admin", operation_id = "createHub",
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hubs", tag = "admin", operation_id = "createHub",
     request_body = NewHub,
     responses(
         (status = 201, body = CreatedHub), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn create(mut call: Call) -> Answer {
     let mut request: NewHub = call.json().await?;
     let home = node_set(request.nodes.take());
@@ -66,12 +70,12 @@ pub(crate) async fn create(mut call: Call) -> Answer {
 /// Deletes a hub with its devices, twins, messages and events, and ends its connections. Roost's own.
 ///
 /// Refused with 409 for the first hub.
-#[utoipa::path(delete, path = "/admin/hubs/{name}", tag = "admin", operation_id = "deleteHub",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}", tag = "admin", operation_id = "deleteHub",
     params(("name" = String, Path, description = "Name of the hub; an alias is refused")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(mut call: Call) -> Answer {
     let id = select_hub_of_path(&mut call)?;
     let (given, name) = (call.params.get("name"), call.edge().hub());

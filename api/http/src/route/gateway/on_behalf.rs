@@ -3,23 +3,26 @@
 use actix_web::http::StatusCode;
 use roost_model::{Identity, Precondition};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::{module_id, target_of};
 use crate::audit::Record;
 use crate::call::Call;
-use crate::dto::{ErrorBody, ModuleDocument, ModuleRequest};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{ModuleDocument, ModuleRequest};
 use crate::respond::{self, Answer};
 use crate::route::module::{module_response, store};
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct ListModulesOnBehalf {
     /// From the modules' device up to the caller, with `;` between the ids.
     auth_chain: String,
 }
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct GetModuleOnBehalf {
     /// From the module's device up to the caller, with `;` between the ids.
@@ -27,7 +30,8 @@ struct GetModuleOnBehalf {
     target_module_id: String,
 }
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct PutModuleOnBehalf {
     /// From the module's device up to the caller, with `;` between the ids.
@@ -36,7 +40,8 @@ struct PutModuleOnBehalf {
     module: ModuleRequest,
 }
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct DeleteModuleOnBehalf {
     /// From the module's device up to the caller, with `;` between the ids.
@@ -45,13 +50,13 @@ struct DeleteModuleOnBehalf {
 }
 
 /// Lists the modules of a device below the calling gateway.
-#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getModulesOnTargetDevice", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getModulesOnTargetDevice", tag = "device",
     operation_id = "listModulesOnBehalf",
     params(("id" = String, Path, description = "The calling gateway")),
     request_body = ListModulesOnBehalf,
     responses(
         (status = 200, body = Vec<ModuleDocument>), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(mut call: Call) -> Answer {
     let request: ListModulesOnBehalf = call.json().await?;
     let device = Identity::device(target_of(&call, &request.auth_chain).await?);
@@ -60,13 +65,13 @@ pub(crate) async fn list(mut call: Call) -> Answer {
 }
 
 /// Reads a module of a device below the calling gateway.
-#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getModuleOnBehalfOf", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getModuleOnBehalfOf", tag = "device",
     operation_id = "getModuleOnBehalf",
     params(("id" = String, Path, description = "The calling gateway")),
     request_body = GetModuleOnBehalf,
     responses(
         (status = 200, body = ModuleDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(mut call: Call) -> Answer {
     let request: GetModuleOnBehalf = call.json().await?;
     let device = target_of(&call, &request.auth_chain).await?;
@@ -79,7 +84,7 @@ pub(crate) async fn get(mut call: Call) -> Answer {
 }
 
 /// Creates a module of a device below the calling gateway, or updates one when the request has `If-Match`.
-#[utoipa::path(put, path = "/devices/{id}/modules/$edgeHub/putModuleOnBehalfOf", tag = "device",
+#[cfg_attr(test, utoipa::path(put, path = "/devices/{id}/modules/$edgeHub/putModuleOnBehalfOf", tag = "device",
     operation_id = "putModuleOnBehalf",
     params(("id" = String, Path, description = "The calling gateway"),
         ("If-Match" = Option<String>, Header,
@@ -88,7 +93,7 @@ pub(crate) async fn get(mut call: Call) -> Answer {
     responses(
         (status = 200, body = ModuleDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let request: PutModuleOnBehalf = call.json().await?;
     let device = target_of(&call, &request.auth_chain).await?;
@@ -101,13 +106,13 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Deletes a module of a device below the calling gateway.
-#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/deleteModuleOnBehalfOf", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/deleteModuleOnBehalfOf", tag = "device",
     operation_id = "deleteModuleOnBehalf",
     params(("id" = String, Path, description = "The calling gateway")),
     request_body = DeleteModuleOnBehalf,
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(mut call: Call) -> Answer {
     let request: DeleteModuleOnBehalf = call.json().await?;
     let device = target_of(&call, &request.auth_chain).await?;

@@ -3,18 +3,20 @@
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_model::{DeviceId, Identity, Status};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{check_below, module_id, target_of};
 use crate::call::Call;
-use crate::dto::{DeviceDocument, ErrorBody, ModuleDocument};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::{DeviceDocument, ModuleDocument};
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
 /// Children in one page. The runtime asks for ten, each over a new connection, and takes any number.
 const PAGE_SIZE: usize = 1_000;
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct ScopeRequest {
     /// From the gateway whose scope is asked for up to the caller, with `;` between the ids.
@@ -23,7 +25,8 @@ struct ScopeRequest {
     continuation_link: Option<String>,
 }
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct ScopeIdentityRequest {
     /// From the gateway that wants the identity up to the caller, with `;` between the ids.
@@ -32,7 +35,8 @@ struct ScopeIdentityRequest {
     target_module_id: Option<String>,
 }
 
-#[derive(Debug, Default, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct Scope {
     devices: Vec<DeviceDocument>,
@@ -42,13 +46,13 @@ struct Scope {
 }
 
 /// Lists a gateway, its modules and its direct children, for that gateway or one above it.
-#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope", tag = "device",
     operation_id = "listTargetScope",
     params(("id" = String, Path, description = "The calling gateway")),
     request_body = ScopeRequest,
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn list_of_target(mut call: Call) -> Answer {
     let request: ScopeRequest = call.json().await?;
     let target = target_of(&call, &request.auth_chain).await?;
@@ -57,13 +61,13 @@ pub(crate) async fn list_of_target(mut call: Call) -> Answer {
 }
 
 /// Lists the calling gateway, its modules and its direct children.
-#[utoipa::path(get, path = "/devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope", tag = "device",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope", tag = "device",
     operation_id = "listScope",
     params(("id" = String, Path, description = "The calling gateway"),
         ("continuationToken" = Option<String>, Query, description = "`continuationLink` is the next page's whole path")),
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let after = position("continuationToken", call.query.get("continuationToken")?)?;
     let mut scope = page(&call, &call.device_id()?, after).await?;
@@ -75,13 +79,13 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 /// Reads a device below a gateway, or a module with its device, for that gateway or one above it.
-#[utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf", tag = "device",
+#[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf", tag = "device",
     operation_id = "getIdentityOnBehalf",
     params(("id" = String, Path, description = "The calling gateway")),
     request_body = ScopeIdentityRequest,
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get_on_behalf(mut call: Call) -> Answer {
     let request: ScopeIdentityRequest = call.json().await?;
     let gateway = target_of(&call, &request.auth_chain).await?;
@@ -90,13 +94,13 @@ pub(crate) async fn get_on_behalf(mut call: Call) -> Answer {
 }
 
 /// Reads a device below the calling gateway, or a module with its device.
-#[utoipa::path(get, path = "/devices/{id}/modules/$edgeHub/deviceAndModuleInDeviceScope", tag = "device",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/$edgeHub/deviceAndModuleInDeviceScope", tag = "device",
     operation_id = "getIdentityInScope",
     params(("id" = String, Path, description = "The calling gateway"),
         ("targetDeviceId" = String, Query), ("targetModuleId" = Option<String>, Query)),
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let device = call.query.get("targetDeviceId")?.unwrap_or_default();
     let module = call.query.get("targetModuleId")?;

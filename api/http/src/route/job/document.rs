@@ -10,14 +10,14 @@ use roost_model::{DeviceId, Limits, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 use crate::route::method::MethodRequest;
 
 const KINDS: [JobKind; 2] = [JobKind::UpdateTwin, JobKind::InvokeMethod];
 
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct JobRequest {
     /// If it is given, it must be the id in the path.
@@ -36,39 +36,43 @@ pub(crate) struct JobRequest {
     /// Now, if it is absent or empty.
     start_time: Option<String>,
     /// An hour by default; 30 days for a rollout.
-    #[schema(value_type = Option<u32>)]
+    #[cfg_attr(test, schema(value_type = Option<u32>))]
     max_execution_time_in_seconds: Option<Value>,
     /// Roost's own; the guide to jobs has its fields.
-    #[schema(value_type = Option<Value>)]
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
     rollout: Option<Box<RawValue>>,
 }
 
-#[derive(Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct JobTwin {
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Value>)]
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
     tags: Option<Box<RawValue>>,
     properties: Option<JobTwinProperties>,
 }
 
-#[derive(Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct JobTwinProperties {
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Value>)]
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
     desired: Option<Box<RawValue>>,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct JobMethod {
     method_name: String,
-    #[schema(value_type = Option<Value>)]
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
     payload: Option<Box<RawValue>>,
     response_timeout_in_seconds: u64,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = Job)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Job))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct JobDocument {
     job_id: String,
@@ -97,7 +101,7 @@ pub(crate) struct JobDocument {
     /// `deviceCount`, `succeededCount`, `failedCount`, `runningCount`, `pendingCount`; Roost's own `canceledCount`.
     device_job_statistics: Value,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Value>)]
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
     rollout: Option<Rollout>,
     /// Roost's own: `state`, `wave` and `reason`.
     rollout_status: Value,

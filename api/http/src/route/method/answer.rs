@@ -4,18 +4,18 @@ use roost_actors::client::MethodAnswer;
 use roost_model::ErrorCode;
 use serde::Serialize;
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
 /// The device's answer to a direct method.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = DirectMethodResponse)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = DirectMethodResponse))]
 pub(crate) struct MethodAnswerDocument {
     /// The device's own number.
     pub(crate) status: i32,
     /// The device's JSON.
-    #[schema(value_type = serde_json::Value)]
+    #[cfg_attr(test, schema(value_type = serde_json::Value))]
     pub(crate) payload: Box<RawValue>,
 }
 

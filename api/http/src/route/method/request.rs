@@ -7,28 +7,28 @@ use roost_model::{ErrorCode, limits};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
 /// The invocation of a direct method. Job documents call the time `timeoutInSeconds`; both names are taken.
-#[derive(Debug, Deserialize, ToSchema)]
-#[schema(as = DirectMethodRequest)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = DirectMethodRequest))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MethodRequest {
     /// In the device's own words.
     pub(crate) method_name: Option<String>,
     /// Any JSON, up to 128 KiB. Absent: the device gets an empty body, and for `null` it gets `null`.
     #[serde(default, deserialize_with = "given")]
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     pub(crate) payload: Option<Box<RawValue>>,
     /// How long the device may take to answer, 5 to 300; 30 when absent or null.
     #[serde(default, alias = "timeoutInSeconds", deserialize_with = "number")]
-    #[schema(value_type = Option<u32>)]
+    #[cfg_attr(test, schema(value_type = Option<u32>))]
     pub(crate) response_timeout_in_seconds: Option<u32>,
     /// How long to wait for a device that is not online, 0 to 300; 0 when absent or null.
     #[serde(default, deserialize_with = "number")]
-    #[schema(value_type = Option<u32>)]
+    #[cfg_attr(test, schema(value_type = Option<u32>))]
     pub(crate) connect_timeout_in_seconds: Option<u32>,
 }
 

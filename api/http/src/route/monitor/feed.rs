@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use roost_admin::monitor::{Operation, OperationPage, StreamPosition};
+use roost_admin::monitor::StreamPosition;
+#[cfg(test)]
+use roost_admin::monitor::{Operation, OperationPage};
 use roost_model::Permissions;
 use roost_model::feed::{Category, Severity};
 use roost_monitor::{Batch, FeedFilter, FeedReader};
@@ -10,6 +12,7 @@ use roost_monitor::{Batch, FeedFilter, FeedReader};
 use super::merged::{self, Records};
 use super::parameters::{Parameters, named};
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::Answer;
@@ -23,7 +26,7 @@ const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severit
 ///
 /// A request with `Accept: text/event-stream` gets server-sent events instead of a page. The id of each is a cursor,
 /// and an event named `position` follows each batch.
-#[utoipa::path(get, path = "/admin/events", tag = "registry", operation_id = "readFeed",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/events", tag = "registry", operation_id = "readFeed",
     params(
         ("device" = Option<Vec<String>>, Query, description = "Only this device and its modules; may be repeated"),
         ("category" = Option<Vec<String>>, Query, description = "Only this category; may be repeated"),
@@ -43,7 +46,7 @@ const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severit
         ("Last-Event-ID" = Option<String>, Header, description = "A cursor that wins over the query's")),
     responses(
         (status = 200, content((OperationPage = "application/json"), (Operation = "text/event-stream"))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 429, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 429, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let parameters = Parameters::of(&call)?;
     let category = |given| named("category", given, &Category::ALL, |one| format!("{one:?}"));

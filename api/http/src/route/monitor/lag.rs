@@ -3,16 +3,17 @@
 use roost_admin::monitor::ConsumerLag;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::group;
 use crate::respond::{self, Answer};
 
 /// Shows each consumer group's unread events, and the age of the oldest, for each partition. Roost's own.
-#[utoipa::path(get, path = "/messages/events/lag", tag = "events", operation_id = "getConsumerLag",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/events/lag", tag = "events", operation_id = "getConsumerLag",
     params(("consumerGroup" = Option<String>, Query, description = "Only this group")),
     responses(
         (status = 200, body = ConsumerLag), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let name = call.query.get("consumerGroup")?;
     let name = name

@@ -3,14 +3,15 @@
 use roost_admin::monitor::Overview;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
 /// Shows the hub's devices, events, nodes, partitions, consumer lag and recent refusals. Roost's own.
 ///
 /// The numbers are at most a second old. The route answers without a quorum, with what the reachable nodes know.
-#[utoipa::path(get, path = "/admin/overview", tag = "registry", operation_id = "getOverview",
-    responses((status = 200, body = Overview), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/admin/overview", tag = "registry", operation_id = "getOverview",
+    responses((status = 200, body = Overview), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let shared = Box::pin(call.monitor().overview(call.edge())).await;
     let mut overview = Overview::clone(&shared);

@@ -7,17 +7,19 @@ use roost_admin::monitor::StreamPosition;
 use roost_model::{MessageSource, PartitionId, RecordError};
 use roost_monitor::{Batch, TelemetryFilter, TelemetryReader};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::merged::{self, Records};
 use super::parameters::{Parameters, named};
 use crate::call::Call;
-use crate::dto::{ErrorBody, EventDocument};
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::EventDocument;
 use crate::error::ApiError;
 use crate::respond::Answer;
 
 /// Events of all partitions, the oldest first.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct MergedEventPage {
     events: Vec<EventDocument>,
     #[serde(flatten)]
@@ -28,7 +30,7 @@ pub(crate) struct MergedEventPage {
 ///
 /// A request with `Accept: text/event-stream` gets server-sent events instead of a page. The id of each is a cursor,
 /// and an event named `position` follows each batch. Without `rate` no event that is kept is left out or repeated.
-#[utoipa::path(get, path = "/messages/events/merged", tag = "events", operation_id = "readMergedEvents",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/events/merged", tag = "events", operation_id = "readMergedEvents",
     params(
         ("device" = Option<Vec<String>>, Query, description = "Only this device and its modules; may be repeated"),
         ("source" = Option<Vec<String>>, Query,
@@ -53,7 +55,7 @@ pub(crate) struct MergedEventPage {
     responses(
         (status = 200, content((MergedEventPage = "application/json"), (EventDocument = "text/event-stream"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let parameters = Parameters::of(&call)?;
     let source = |given| {

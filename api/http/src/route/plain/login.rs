@@ -4,28 +4,29 @@ use roost_admin::MqttLogin;
 use roost_broker::{LoginChange, change_login, hash_password};
 use roost_model::plain::PasswordHash;
 use serde::{Deserialize, Deserializer};
-use utoipa::ToSchema;
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::offload;
 use crate::respond::{self, Answer};
 
 /// A change of a login. A field that is absent stays as it is, and null removes it.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = MqttLoginUpdate)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = MqttLoginUpdate))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct LoginUpdate {
     #[serde(default, deserialize_with = "present")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     profile: Option<Option<String>>,
     #[serde(default, deserialize_with = "present")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     primary_password: Option<Option<String>>,
     #[serde(default, deserialize_with = "present")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     secondary_password: Option<Option<String>>,
     /// In place of `primaryPassword`: its hash, as `mosquitto_passwd` writes it.
     primary_password_hash: Option<String>,
@@ -39,12 +40,12 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<S
 }
 
 /// Reads a device's profile for plain MQTT, and which passwords it has. Roost's own.
-#[utoipa::path(get, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "getMqttLogin",
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "getMqttLogin",
     params(("id" = String, Path, description = "The device's id")),
     responses(
         (status = 200, body = MqttLogin),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let view = call.hub().login(&call.device_id()?).await?;
     respond::document(&MqttLogin::from(view.login))
@@ -52,7 +53,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 
 /// Sets a device's profile and passwords for plain MQTT. Connections that rely on what has changed are cut when the
 /// answer comes. A profile with `children` makes the device an Edge device. Roost's own.
-#[utoipa::path(put, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "putMqttLogin",
+#[cfg_attr(test, utoipa::path(put, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "putMqttLogin",
     params(("id" = String, Path, description = "The device's id")),
     request_body = LoginUpdate,
     responses(
@@ -60,7 +61,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, description = "An unknown profile, an invalid password, or an id that cannot stand in the \
             profile's topics", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let device = call.device_id()?;
     let update: LoginUpdate = call.json().await?;

@@ -7,9 +7,9 @@ use roost_broker::{
 use roost_model::Precondition;
 use serde::Serialize;
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
@@ -20,8 +20,9 @@ const BUILT_IN_ETAG: &str = "built-in";
 
 /// A profile. Beside these fields it has those that it was given: `description`, `publish`, `subscribe`,
 /// `connections`, `offline`, `commands`, `upgradeQos`, `reported`, `desired`, `methods`, `children`, `createChildren`.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = MqttProfile)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = MqttProfile))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ProfileDocument {
     name: String,
@@ -52,28 +53,28 @@ impl From<NamedProfile> for ProfileDocument {
 }
 
 /// Lists the profiles of plain MQTT devices, the built-in ones included. Roost's own.
-#[utoipa::path(get, path = "/admin/profiles", tag = "registry", operation_id = "listProfiles",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/profiles", tag = "registry", operation_id = "listProfiles",
     responses(
         (status = 200, body = Vec<ProfileDocument>),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let profiles = list_profiles(call.hub())?.into_iter();
     respond::document(&profiles.map(ProfileDocument::from).collect::<Vec<_>>())
 }
 
 /// Reads a profile of plain MQTT devices. Roost's own.
-#[utoipa::path(get, path = "/admin/profiles/{name}", tag = "registry", operation_id = "getProfile",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/profiles/{name}", tag = "registry", operation_id = "getProfile",
     params(("name" = String, Path, description = "Name of the profile, case-sensitive")),
     responses(
         (status = 200, body = ProfileDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     response(StatusCode::OK, existing(&call)?)
 }
 
 /// Creates or replaces a profile of plain MQTT devices. A change closes the connections that use it. Roost's own.
-#[utoipa::path(put, path = "/admin/profiles/{name}", tag = "admin", operation_id = "putProfile",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/profiles/{name}", tag = "admin", operation_id = "putProfile",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
         ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
@@ -83,7 +84,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 201, description = "Created", body = ProfileDocument, headers(("ETag" = String))),
         (status = 400, description = "An invalid profile, a built-in name, or too many profiles", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let profile = call.json_as(parse).await?;
@@ -97,7 +98,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Deletes a profile that no device has. Roost's own.
-#[utoipa::path(delete, path = "/admin/profiles/{name}", tag = "admin", operation_id = "deleteProfile",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/profiles/{name}", tag = "admin", operation_id = "deleteProfile",
     params(
         ("name" = String, Path, description = "Name of the profile, case-sensitive"),
         ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
@@ -105,7 +106,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 204),
         (status = 400, description = "The profile is built in, or a device has it", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     delete_profile(call.hub(), &existing(&call)?.name, precondition).await?;

@@ -4,10 +4,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use roost_broker::{Filter, RetainedMessage, RetainedScan, check_topic, delete_retained};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
@@ -16,8 +16,9 @@ use crate::respond::{self, Answer};
 const PAGE_BYTES: usize = 1 << 20;
 
 /// Retained messages in the order of their topics.
-#[derive(Debug, Default, Serialize, ToSchema)]
-#[schema(as = RetainedPage)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = RetainedPage))]
 pub(crate) struct Page {
     value: Vec<RetainedDocument>,
     /// `after` for the next page; null on the last one.
@@ -25,8 +26,9 @@ pub(crate) struct Page {
 }
 
 /// The retained message of a topic.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = RetainedMessage)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = RetainedMessage))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RetainedDocument {
     topic: String,
@@ -63,7 +65,7 @@ impl From<RetainedMessage> for RetainedDocument {
 }
 
 /// Lists the retained messages that match a topic filter. Roost's own.
-#[utoipa::path(get, path = "/messages/retained", tag = "service", operation_id = "listRetained",
+#[cfg_attr(test, utoipa::path(get, path = "/messages/retained", tag = "service", operation_id = "listRetained",
     params(
         ("filter" = Option<String>, Query, description = "An MQTT topic filter, percent-encoded; `#` by default"),
         ("after" = Option<String>, Query, description = "`next` of the previous page"),
@@ -71,7 +73,7 @@ impl From<RetainedMessage> for RetainedDocument {
     responses(
         (status = 200, body = Page),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let filter = Filter::parse(call.query.get("filter")?.unwrap_or("#"));
     let filter = filter.map_err(|error| ApiError::invalid(format!("invalid filter: {error}")))?;
@@ -100,11 +102,11 @@ async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError>
 }
 
 /// Deletes the retained message of a topic. Subscribers are not told. Roost's own.
-#[utoipa::path(delete, path = "/messages/retained", tag = "service", operation_id = "deleteRetained",
+#[cfg_attr(test, utoipa::path(delete, path = "/messages/retained", tag = "service", operation_id = "deleteRetained",
     params(("topic" = String, Query, description = "The topic, percent-encoded")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let topic = call.query.get("topic")?;
     let topic = topic.ok_or_else(|| ApiError::missing("the query parameter topic is required"))?;

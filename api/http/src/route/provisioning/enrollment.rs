@@ -1,46 +1,47 @@
 //! `/enrollments`: the devices that may register, one by one.
 
 use actix_web::http::StatusCode;
-use roost_admin::provisioning::{
-    Attestation, BulkEnrollmentOperation, BulkEnrollmentResult, Enrollment, EnrollmentQuery,
-};
+#[cfg(test)]
+use roost_admin::provisioning::{Attestation, BulkEnrollmentResult, EnrollmentQuery};
+use roost_admin::provisioning::{BulkEnrollmentOperation, Enrollment};
 use roost_provisioning::EnrollmentKind;
 
 use super::{page, paging, precondition, query_text, service};
 use crate::audit::Record;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
 /// Lists individual enrollments.
-#[utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
+#[cfg_attr(test, utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
         ("x-ms-continuation" = Option<String>, Header, description = "From the answer before"),
         ("includeKeys" = Option<bool>, Query, description = "Roost's own: with keys and certificates; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
         (status = 200, body = Vec<Enrollment>, headers(("x-ms-continuation" = String, description = "If there may be more"))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn query(call: Call) -> Answer {
     serve_query(call, EnrollmentKind::Individual).await
 }
 
 /// Creates, updates or deletes up to 1,000 individual enrollments.
-#[utoipa::path(post, path = "/enrollments", tag = "registry", operation_id = "changeEnrollments",
+#[cfg_attr(test, utoipa::path(post, path = "/enrollments", tag = "registry", operation_id = "changeEnrollments",
     request_body = BulkEnrollmentOperation,
     responses(
         (status = 200, body = BulkEnrollmentResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn bulk(call: Call) -> Answer {
     serve_bulk(call, EnrollmentKind::Individual).await
 }
 
 /// Reads an individual enrollment, without its keys.
-#[utoipa::path(get, path = "/enrollments/{id}", tag = "registry", operation_id = "getEnrollment",
+#[cfg_attr(test, utoipa::path(get, path = "/enrollments/{id}", tag = "registry", operation_id = "getEnrollment",
     params(("id" = String, Path, description = "Registration id, in any case")),
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     tagged(
         &service(&call)
@@ -50,23 +51,23 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Creates or replaces an individual enrollment. An initial twin needs ServiceConnect too, and a webhook all permissions.
-#[utoipa::path(put, path = "/enrollments/{id}", tag = "registry", operation_id = "putEnrollment",
+#[cfg_attr(test, utoipa::path(put, path = "/enrollments/{id}", tag = "registry", operation_id = "putEnrollment",
     params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
     request_body = Enrollment,
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(call: Call) -> Answer {
     serve_put(call, EnrollmentKind::Individual).await
 }
 
 /// Deletes an individual enrollment. Identities and registrations stay.
-#[utoipa::path(delete, path = "/enrollments/{id}", tag = "registry", operation_id = "deleteEnrollment",
+#[cfg_attr(test, utoipa::path(delete, path = "/enrollments/{id}", tag = "registry", operation_id = "deleteEnrollment",
     params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     service(&call)
         .delete_enrollment(
@@ -79,12 +80,12 @@ pub(crate) async fn delete(call: Call) -> Answer {
 }
 
 /// Reads the keys or certificates of an individual enrollment.
-#[utoipa::path(post, path = "/enrollments/{id}/attestationmechanism", tag = "registry",
+#[cfg_attr(test, utoipa::path(post, path = "/enrollments/{id}/attestationmechanism", tag = "registry",
     operation_id = "getEnrollmentAttestation",
     params(("id" = String, Path, description = "Registration id, in any case")),
     responses(
         (status = 200, body = Attestation), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn attestation(call: Call) -> Answer {
     respond::document(
         &service(&call)

@@ -1,5 +1,6 @@
 //! `/enrollmentGroups`: the devices that may register with a derived key, or with a certificate below a CA.
 
+#[cfg(test)]
 use roost_admin::provisioning::{
     Attestation, BulkEnrollmentOperation, BulkEnrollmentResult, Enrollment, EnrollmentQuery,
 };
@@ -8,38 +9,39 @@ use roost_provisioning::EnrollmentKind;
 use super::enrollment::{serve_bulk, serve_put, serve_query, tagged};
 use super::{precondition, service};
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
 /// Lists enrollment groups.
-#[utoipa::path(post, path = "/enrollmentGroups/query", tag = "registry", operation_id = "queryEnrollmentGroups",
+#[cfg_attr(test, utoipa::path(post, path = "/enrollmentGroups/query", tag = "registry", operation_id = "queryEnrollmentGroups",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
         ("x-ms-continuation" = Option<String>, Header, description = "From the answer before"),
         ("includeKeys" = Option<bool>, Query, description = "Roost's own: with keys and certificates; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
         (status = 200, body = Vec<Enrollment>, headers(("x-ms-continuation" = String, description = "If there may be more"))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn query(call: Call) -> Answer {
     serve_query(call, EnrollmentKind::Group).await
 }
 
 /// Creates, updates or deletes up to 1,000 enrollment groups.
-#[utoipa::path(post, path = "/enrollmentGroups", tag = "registry", operation_id = "changeEnrollmentGroups",
+#[cfg_attr(test, utoipa::path(post, path = "/enrollmentGroups", tag = "registry", operation_id = "changeEnrollmentGroups",
     request_body = BulkEnrollmentOperation,
     responses(
         (status = 200, body = BulkEnrollmentResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn bulk(call: Call) -> Answer {
     serve_bulk(call, EnrollmentKind::Group).await
 }
 
 /// Reads an enrollment group, without its keys.
-#[utoipa::path(get, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "getEnrollmentGroup",
+#[cfg_attr(test, utoipa::path(get, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "getEnrollmentGroup",
     params(("id" = String, Path, description = "Group id, in any case")),
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     tagged(
         &service(&call)
@@ -49,23 +51,23 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Creates or replaces an enrollment group. An initial twin needs ServiceConnect too, and a webhook all permissions.
-#[utoipa::path(put, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "putEnrollmentGroup",
+#[cfg_attr(test, utoipa::path(put, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "putEnrollmentGroup",
     params(("id" = String, Path, description = "Group id, in any case"), ("If-Match" = Option<String>, Header)),
     request_body = Enrollment,
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(call: Call) -> Answer {
     serve_put(call, EnrollmentKind::Group).await
 }
 
 /// Deletes an enrollment group. Identities and registrations stay.
-#[utoipa::path(delete, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "deleteEnrollmentGroup",
+#[cfg_attr(test, utoipa::path(delete, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "deleteEnrollmentGroup",
     params(("id" = String, Path, description = "Group id, in any case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     service(&call)
         .delete_enrollment(
@@ -78,12 +80,12 @@ pub(crate) async fn delete(call: Call) -> Answer {
 }
 
 /// Reads the keys or certificates of an enrollment group.
-#[utoipa::path(post, path = "/enrollmentGroups/{id}/attestationmechanism", tag = "registry",
+#[cfg_attr(test, utoipa::path(post, path = "/enrollmentGroups/{id}/attestationmechanism", tag = "registry",
     operation_id = "getEnrollmentGroupAttestation",
     params(("id" = String, Path, description = "Group id, in any case")),
     responses(
         (status = 200, body = Attestation), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn attestation(call: Call) -> Answer {
     respond::document(
         &service(&call)

@@ -2,27 +2,30 @@
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CONTENT_LENGTH, HeaderValue, RETRY_AFTER};
+#[cfg(test)]
 use roost_admin::provisioning::{RegistrationOperation, RegistrationRequest, RegistrationState};
 use roost_edge::Credential;
 use roost_provisioning::{Applicant, DeviceAddress, RETRY_AFTER_SECONDS, Reply};
 
 use crate::call::Call;
 use crate::certificate;
-use crate::error::{ApiError, ProvisioningErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ProvisioningErrorBody;
 use crate::respond::{self, Answer};
 
 /// A body up to this size is read before the credential is checked, which saves one check.
 const SHORT_BODY_BYTES: usize = 4096;
 
 /// Registers a device with the key or certificate of its enrollment.
-#[utoipa::path(put, path = "/{scope}/registrations/{id}/register", tag = "device", operation_id = "registerDevice",
+#[cfg_attr(test, utoipa::path(put, path = "/{scope}/registrations/{id}/register", tag = "device", operation_id = "registerDevice",
     params(("scope" = String, Path, description = "The id scope, which selects the hub"),
         ("id" = String, Path, description = "Registration id")),
     request_body = RegistrationRequest,
     responses(
         (status = 202, body = RegistrationOperation, headers(("Retry-After" = u32))),
         (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
-        (status = 429, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody)))]
+        (status = 429, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let applicant = applicant(&mut call)?;
     let length = call
@@ -38,7 +41,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 }
 
 /// Polls a registration.
-#[utoipa::path(get, path = "/{scope}/registrations/{id}/operations/{operation}", tag = "device",
+#[cfg_attr(test, utoipa::path(get, path = "/{scope}/registrations/{id}/operations/{operation}", tag = "device",
     operation_id = "pollRegistration",
     params(("scope" = String, Path, description = "The id scope, which selects the hub"),
         ("id" = String, Path, description = "Registration id"), ("operation" = String, Path)),
@@ -46,7 +49,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 200, body = RegistrationOperation),
         (status = 202, body = RegistrationOperation, headers(("Retry-After" = u32))),
         (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
-        (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody)))]
+        (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody))))]
 pub(crate) async fn poll(mut call: Call) -> Answer {
     let reply = applicant(&mut call)?
         .poll(call.params.get("operation"))
@@ -57,13 +60,13 @@ pub(crate) async fn poll(mut call: Call) -> Answer {
 }
 
 /// Reads a device's last registration.
-#[utoipa::path(post, path = "/{scope}/registrations/{id}", tag = "device", operation_id = "getOwnRegistration",
+#[cfg_attr(test, utoipa::path(post, path = "/{scope}/registrations/{id}", tag = "device", operation_id = "getOwnRegistration",
     params(("scope" = String, Path, description = "The id scope, which selects the hub"),
         ("id" = String, Path, description = "Registration id")),
     responses(
         (status = 200, body = RegistrationState),
         (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
-        (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody)))]
+        (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody))))]
 pub(crate) async fn last_state(mut call: Call) -> Answer {
     let state = applicant(&mut call)?.last_state().await?;
     call.body().await?;

@@ -1,19 +1,22 @@
 //! `/registrations`: the result of each device's last registration.
 
 use actix_web::http::StatusCode;
-use roost_admin::provisioning::{RegistrationPage, RegistrationState};
+use roost_admin::provisioning::RegistrationPage;
+#[cfg(test)]
+use roost_admin::provisioning::RegistrationState;
 
 use super::{MAX_PAGE, page, paging, precondition, service};
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
 /// Reads the state of a registration.
-#[utoipa::path(get, path = "/registrations/{id}", tag = "registry", operation_id = "getRegistration",
+#[cfg_attr(test, utoipa::path(get, path = "/registrations/{id}", tag = "registry", operation_id = "getRegistration",
     params(("id" = String, Path, description = "Registration id, in any case")),
     responses(
         (status = 200, body = RegistrationState, headers(("ETag" = String))), (status = 400, body = ErrorBody),
-        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let state = service(&call).registration(call.params.get("id")).await?;
     respond::tagged(
@@ -24,11 +27,11 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Deletes the state of a registration. The identity stays.
-#[utoipa::path(delete, path = "/registrations/{id}", tag = "registry", operation_id = "deleteRegistration",
+#[cfg_attr(test, utoipa::path(delete, path = "/registrations/{id}", tag = "registry", operation_id = "deleteRegistration",
     params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     service(&call)
         .delete_registration(call.params.get("id"), precondition(&call))
@@ -37,14 +40,14 @@ pub(crate) async fn delete(call: Call) -> Answer {
 }
 
 /// Lists the registrations of an enrollment group.
-#[utoipa::path(post, path = "/registrations/{id}/query", tag = "registry", operation_id = "queryRegistrations",
+#[cfg_attr(test, utoipa::path(post, path = "/registrations/{id}/query", tag = "registry", operation_id = "queryRegistrations",
     params(("id" = String, Path, description = "Group id, in any case"),
         ("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
         ("x-ms-continuation" = Option<String>, Header, description = "From the answer before")),
     responses(
         (status = 200, body = Vec<RegistrationState>,
             headers(("x-ms-continuation" = String, description = "If there may be more"))),
-        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn query(mut call: Call) -> Answer {
     let (continuation, size) = paging(&call)?;
     // Clients send a query or nothing, and always mean all.
@@ -59,13 +62,13 @@ pub(crate) async fn query(mut call: Call) -> Answer {
 }
 
 /// Lists registrations, partition by partition. Roost's own.
-#[utoipa::path(get, path = "/admin/provisioning/registrations", tag = "registry", operation_id = "listRegistrations",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/provisioning/registrations", tag = "registry", operation_id = "listRegistrations",
     params(("group" = Option<String>, Query, description = "Only those of this enrollment group"),
         ("after" = Option<String>, Query, description = "`next` of the page before"),
         ("max" = Option<u64>, Query, description = "100 by default, 1,000 at most")),
     responses(
         (status = 200, body = RegistrationPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let (group, after) = (call.query.get("group")?, call.query.get("after")?);
     let max = call.query.number("max", 1..=MAX_PAGE.into(), 100)?;

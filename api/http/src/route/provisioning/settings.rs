@@ -1,27 +1,30 @@
 //! `/admin/provisioning`: the id scope, and the links to other hubs.
 
-use roost_admin::provisioning::{NewLink, ProvisioningStatus, ProvisioningUpdate};
+#[cfg(test)]
+use roost_admin::provisioning::ProvisioningStatus;
+use roost_admin::provisioning::{NewLink, ProvisioningUpdate};
 
 use super::service;
 use crate::call::Call;
+#[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
 
 /// Reads the provisioning settings and counts. The first request generates the id scope. Roost's own.
-#[utoipa::path(get, path = "/admin/provisioning", tag = "registry", operation_id = "getProvisioning",
+#[cfg_attr(test, utoipa::path(get, path = "/admin/provisioning", tag = "registry", operation_id = "getProvisioning",
     responses(
         (status = 200, body = ProvisioningStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&service(&call).status().await?)
 }
 
 /// Changes the id scope, or whether registrations overwrite identities. Roost's own.
-#[utoipa::path(patch, path = "/admin/provisioning", tag = "admin", operation_id = "changeProvisioning",
+#[cfg_attr(test, utoipa::path(patch, path = "/admin/provisioning", tag = "admin", operation_id = "changeProvisioning",
     request_body = ProvisioningUpdate,
     responses(
         (status = 200, body = ProvisioningStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn patch(mut call: Call) -> Answer {
     let update: ProvisioningUpdate = call.json().await?;
     service(&call).update(update).await?;
@@ -29,12 +32,12 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
 }
 
 /// Links a hub, so that devices can be assigned to it. Roost's own.
-#[utoipa::path(put, path = "/admin/provisioning/links/{name}", tag = "admin", operation_id = "linkHub",
+#[cfg_attr(test, utoipa::path(put, path = "/admin/provisioning/links/{name}", tag = "admin", operation_id = "linkHub",
     params(("name" = String, Path, description = "Another hub of the cluster")),
     request_body = NewLink,
     responses(
         (status = 200, body = ProvisioningStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody)))]
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn link(mut call: Call) -> Answer {
     let request: NewLink = call.json().await?;
     service(&call)
@@ -44,11 +47,11 @@ pub(crate) async fn link(mut call: Call) -> Answer {
 }
 
 /// Removes the link to a hub. The identities there stay. Roost's own.
-#[utoipa::path(delete, path = "/admin/provisioning/links/{name}", tag = "admin", operation_id = "unlinkHub",
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/provisioning/links/{name}", tag = "admin", operation_id = "unlinkHub",
     params(("name" = String, Path, description = "Another hub of the cluster")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody)))]
+        (status = 503, body = ErrorBody))))]
 pub(crate) async fn unlink(call: Call) -> Answer {
     service(&call).unlink(call.params.get("name")).await?;
     respond::nothing()
