@@ -16,6 +16,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use roost_model::x509::is_within_authority;
 use roost_model::{Incarnation, NodeId};
@@ -143,12 +144,8 @@ impl Cluster {
         options: LaunchOptions,
     ) -> Result<Cluster, StartError> {
         check(&config)?;
-        let (consensus, serving) = (options.runtime.clone(), Handle::current());
-        let started = Box::pin(async move {
-            let shared = Shared::open(storage, config, transport, clock, options, serving).await?;
-            shared.spawn_tasks(first_unit);
-            Ok(Cluster { shared })
-        });
+        let consensus = options.runtime.clone();
+        let started = Shared::start(storage, config, transport, clock, first_unit, options);
         let Some(consensus) = consensus else {
             return started.await;
         };
@@ -248,6 +245,25 @@ fn check(config: &ClusterSettings) -> Result<(), StartError> {
 // === impl Shared ===
 
 impl Shared {
+    /// Opens the meta group and starts the background tasks.
+    ///
+    /// An `async fn` is compiled in each crate that awaits it. The box keeps openraft's code in this one.
+    fn start(
+        storage: Storage,
+        config: ClusterSettings,
+        transport: Arc<dyn Transport>,
+        clock: Arc<dyn Clock>,
+        first_unit: NewUnit,
+        options: LaunchOptions,
+    ) -> BoxFuture<'static, Result<Cluster, StartError>> {
+        let serving = Handle::current();
+        Box::pin(async move {
+            let shared = Shared::open(storage, config, transport, clock, options, serving).await?;
+            shared.spawn_tasks(first_unit);
+            Ok(Cluster { shared })
+        })
+    }
+
     async fn open(
         storage: Storage,
         config: ClusterSettings,

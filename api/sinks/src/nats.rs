@@ -2,13 +2,10 @@
 
 mod connection;
 mod login;
+mod protocol;
 
 use std::fmt::Write as _;
 
-use async_nats::HeaderName;
-use async_nats::jetstream::ErrorCode;
-use async_nats::jetstream::publish::PublishAck;
-use async_nats::jetstream::response::Response;
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage};
@@ -23,6 +20,7 @@ use crate::template::Template;
 use crate::tls::Tls;
 use connection::{Connection, Reply};
 use login::Login;
+use protocol::{PublishResponse, is_header_name};
 
 const DEFAULT_PORT: u16 = 4222;
 const WINDOW: usize = 256;
@@ -113,7 +111,7 @@ pub(crate) fn header_block(
     }
     block += "\r\n";
     for (name, value) in headers(hub, message) {
-        if !name.is_empty() && name.parse::<HeaderName>().is_ok() && !has_prefix(name, "nats-") {
+        if is_header_name(name) && !has_prefix(name, "nats-") {
             let _ = write!(block, "{name}: {}\r\n", value.replace(['\r', '\n'], " "));
         }
     }
@@ -201,20 +199,15 @@ fn verdict(reply: Reply, subject: impl Fn() -> String) -> Verdict {
     let Reply::Payload(payload) = reply else {
         return failed(FailureKind::NotFound, "no stream found");
     };
-    let too_large = [
-        ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM,
-        ErrorCode::STREAM_HEADER_EXCEEDS_MAXIMUM,
-    ];
-    match serde_json::from_slice::<Response<PublishAck>>(&payload) {
-        Ok(Response::Ok(_)) => Verdict::Accepted,
-        Ok(Response::Err { error }) if too_large.contains(&error.error_code()) => {
+    match serde_json::from_slice::<PublishResponse>(&payload) {
+        Ok(PublishResponse::Stored { .. }) => Verdict::Accepted,
+        Ok(PublishResponse::Failed { error }) if error.is_too_large() => {
             Verdict::Refused(error.to_string())
         }
-        // A full stream that discards new messages answers 503.
-        Ok(Response::Err { error }) if [429, 503].contains(&error.code()) => {
+        Ok(PublishResponse::Failed { error }) if error.is_throttled() => {
             failed(FailureKind::Throttled, &error.to_string())
         }
-        Ok(Response::Err { error }) => failed(FailureKind::Transient, &error.to_string()),
+        Ok(PublishResponse::Failed { error }) => failed(FailureKind::Transient, &error.to_string()),
         Err(_) => failed(
             FailureKind::NotFound,
             "the reply is not a stream's acknowledgement",

@@ -40,14 +40,16 @@ const FLOORS: &[(&str, u8)] = &[
     ("roost-http", 7),
     ("roost-sinks", 8),
     ("roost-tunnel", 8),
-    ("roost-node", 9),
-    ("roost-chaos", 10),
-    ("roost-tests", 11),
-    ("roost-benches", 11),
+    ("roost-core", 9),
+    ("roost-cli", 10),
+    ("roost-node", 11),
+    ("roost-chaos", 12),
+    ("roost-tests", 13),
+    ("roost-benches", 13),
 ];
 
 /// The tools of the command line and of the consumers; a library of the hub has no use for them.
-const TOOLS: &[&str] = &["roost-node", "roost-chaos", "roost-tests", "roost-benches"];
+const TOOLS: &[&str] = &["roost-cli", "roost-chaos", "roost-tests", "roost-benches"];
 
 /// Frameworks and the only crates that may name them. A trailing `*` covers a family of crates.
 const FRAMEWORKS: &[(&str, &[&str])] = &[
@@ -62,13 +64,13 @@ const FRAMEWORKS: &[(&str, &[&str])] = &[
     ("actix*", &["roost-http"]),
     ("utoipa*", &["roost-admin", "roost-http"]),
     ("clap*", TOOLS),
-    ("figment", TOOLS),
+    ("figment", &["roost-core"]),
     (
         "reqwest",
         &[
             "roost-sinks",
             "roost-tunnel",
-            "roost-node",
+            "roost-cli",
             "roost-chaos",
             "roost-tests",
             "roost-benches",
@@ -76,7 +78,6 @@ const FRAMEWORKS: &[(&str, &[&str])] = &[
     ),
     ("yamux", &["roost-tunnel"]),
     ("tokio-tungstenite", &["roost-tunnel", "roost-tests"]),
-    ("async-nats", &["roost-sinks"]),
     ("fe2o3*", &["roost-sinks"]),
     ("krafka", &["roost-sinks"]),
     ("object_store", &["roost-sinks"]),

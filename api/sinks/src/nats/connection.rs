@@ -6,7 +6,6 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use async_nats::ServerInfo;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::rand::{SecureRandom as _, SystemRandom};
@@ -18,6 +17,7 @@ use tokio::io::{
 use tokio::time::timeout;
 
 use super::login::Login;
+use super::protocol::ServerInfo;
 use crate::dial::{Dialer, Server};
 use crate::failure::transient;
 use crate::metered::{Meter, Metered};

@@ -31,8 +31,11 @@ const TOLERATED: &[(&str, &str, &str)] = &[
 type Floors = &'static [&'static [&'static str]];
 
 /// The crates that have floors, by their folders.
-pub(super) const FLOORS: &[(&str, Floors)] =
-    &[("actors", ACTORS), ("cluster", CLUSTER), ("node", NODE)];
+pub(super) const FLOORS: &[(&str, Floors)] = &[
+    ("actors", ACTORS),
+    ("cluster", CLUSTER),
+    ("node/core", NODE),
+];
 
 const ACTORS: Floors = &[
     &["wire"],
@@ -74,8 +77,6 @@ const NODE: Floors = &[
     &["files"],
     &["backup", "policies"],
     &["daemon"],
-    &["client"],
-    &["main"],
 ];
 
 /// The imports of each product crate, by its folder.

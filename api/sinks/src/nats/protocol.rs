@@ -1,0 +1,59 @@
+//! The JSON documents that a NATS server sends to a publisher.
+
+use serde::Deserialize;
+
+/// JetStream's error codes for a message, and for headers, above the stream's limit.
+const MESSAGE_TOO_LARGE: u64 = 10054;
+const HEADERS_TOO_LARGE: u64 = 10097;
+
+/// The fields of the server's `INFO` line that a publisher needs.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ServerInfo {
+    pub(super) max_payload: usize,
+    pub(super) nonce: String,
+    pub(super) tls_available: bool,
+    pub(super) tls_required: bool,
+}
+
+/// A stream's response to a publish. An error has `stream` and `seq` too, so it is tried first.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(super) enum PublishResponse {
+    Failed {
+        error: StreamError,
+    },
+    #[expect(dead_code, reason = "the fields distinguish it from other replies")]
+    Stored {
+        stream: String,
+        seq: u64,
+    },
+}
+
+#[derive(Debug, Deserialize, thiserror::Error)]
+#[error("{} (code {code}, error code {err_code})", description.as_deref().unwrap_or("unknown"))]
+pub(super) struct StreamError {
+    code: u16,
+    #[serde(default)]
+    err_code: u64,
+    description: Option<String>,
+}
+
+impl StreamError {
+    pub(super) fn is_too_large(&self) -> bool {
+        matches!(self.err_code, MESSAGE_TOO_LARGE | HEADERS_TOO_LARGE)
+    }
+
+    /// Includes 503, which a full stream returns if it discards new messages.
+    pub(super) fn is_throttled(&self) -> bool {
+        matches!(self.code, 429 | 503)
+    }
+}
+
+/// Returns whether NATS accepts `name` for a header: printable ASCII without spaces or colons.
+pub(super) fn is_header_name(name: &str) -> bool {
+    !name.is_empty()
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_graphic() && byte != b':')
+}

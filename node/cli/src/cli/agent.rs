@@ -1,0 +1,216 @@
+//! `roost agent`
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use roost::daemon::config::LogConfig;
+use roost::daemon::log::Log;
+use roost::signals::Signals;
+use roost::{clock, files};
+use roost_edge::private_key_from;
+use roost_model::device_stream::AGENT_MODULE;
+use roost_model::x509::certificates_from;
+use roost_model::{ConnectionSubject, DeviceId, HubName, Identity, SymmetricKey};
+use roost_tunnel::{Agent, Allowed};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, RootCertStore};
+
+use crate::dev::DEFAULT_DATA;
+use crate::service::{TargetArgs, http_client, trusting};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost agent --connection-string device.txt --ca ca.pem --allow 22
+  roost agent --connection-string device.txt --allow web=80 --allow cam=192.168.1.20:554
+  roost agent --hostname hub.example.com --device lamp-1 --certificate lamp.pem --key key.pem --allow 22
+
+It connects as the module roost-agent, so the device's application stays connected. It needs
+outbound HTTPS only, and honours HTTPS_PROXY. The package has the unit roost-agent for it.";
+
+/// Run on a device, and let `roost tunnel` reach the allowed ports
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct AgentArgs {
+    /// Allow a target: a port of this machine, or another host's. May be repeated; nothing else can be reached
+    #[arg(
+        long,
+        value_name = "[NAME=][HOST:]PORT",
+        env = "ROOST_ALLOW",
+        value_delimiter = ',',
+        required = true
+    )]
+    allow: Vec<Allowed>,
+
+    /// Connection string of the device, or a file with it; `-` is standard input
+    #[arg(
+        long,
+        value_name = "STRING",
+        env = "ROOST_CONNECTION_STRING",
+        hide_env_values = true,
+        required_unless_present = "certificate"
+    )]
+    connection_string: Option<String>,
+
+    /// File of the device's certificate and its intermediate CAs, in place of a connection string
+    #[arg(long, value_name = "FILE", env = "ROOST_CERTIFICATE", requires_all = ["key", "hostname", "device"])]
+    certificate: Option<PathBuf>,
+
+    /// File of the certificate's private key
+    #[arg(long, value_name = "FILE", env = "ROOST_KEY", requires = "certificate")]
+    key: Option<PathBuf>,
+
+    /// The hub's name, with a certificate
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "ROOST_HOSTNAME",
+        requires = "certificate"
+    )]
+    hostname: Option<HubName>,
+
+    /// The device's id, with a certificate
+    #[arg(
+        long,
+        value_name = "ID",
+        env = "ROOST_DEVICE",
+        requires = "certificate"
+    )]
+    device: Option<DeviceId>,
+
+    /// File of the CA to trust, or of the server's own certificate [default: the development cluster's, else the
+    /// system's]
+    #[arg(long, value_name = "FILE", env = "ROOST_CA")]
+    ca: Option<PathBuf>,
+
+    /// Connect to this address instead of the hub's name. Several are tried in turn
+    #[arg(
+        long,
+        value_name = "HOST[:PORT]",
+        env = "ROOST_VIA",
+        value_delimiter = ','
+    )]
+    via: Vec<String>,
+
+    /// Folder of a development cluster, whose CA and nodes are used if the connection string names it
+    #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA)]
+    data: PathBuf,
+}
+
+/// Who the agent is, and how it reaches its hub.
+struct Access {
+    hub: HubName,
+    addresses: Vec<String>,
+    identity: Identity,
+    key: Option<SymmetricKey>,
+    tls: Option<ClientConfig>,
+}
+
+impl AgentArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        for (at, target) in self.allow.iter().enumerate() {
+            if self.allow[..at]
+                .iter()
+                .any(|other| other.name == target.name)
+            {
+                bail!(
+                    "--allow names {} twice: each target needs its own name",
+                    target.name
+                );
+            }
+        }
+        let mut access = match (&self.certificate, &self.key, &self.hostname, &self.device) {
+            (Some(certificate), Some(key), Some(hub), Some(device)) => Access {
+                hub: hub.clone(),
+                addresses: vec![hub.to_string()],
+                identity: Identity::device(device.clone()),
+                key: None,
+                tls: Some(self.tls_with_certificate(certificate, key)?),
+            },
+            _ => self.access_by_key()?,
+        };
+        access.identity.module.get_or_insert(AGENT_MODULE.parse()?);
+        let addresses = if self.via.is_empty() {
+            access.addresses
+        } else {
+            self.via
+        };
+        let agent = Agent {
+            hub: access.hub,
+            http: http_client(access.tls, &addresses)?,
+            addresses,
+            identity: access.identity,
+            key: access.key,
+            allowed: self.allow,
+            clock: clock::after,
+        };
+        let mut signals = Signals::listen()?;
+        let _log = Log::start(&LogConfig::default())?;
+        let allowed = Vec::from_iter(agent.allowed.iter().map(Allowed::to_string));
+        tracing::info!(allowed = allowed.join(","), "starting");
+        tokio::select! {
+            () = Box::pin(agent.run()) => {}
+            () = signals.stop() => tracing::info!("stopping"),
+        }
+        Ok(())
+    }
+
+    fn access_by_key(&self) -> anyhow::Result<Access> {
+        let target = TargetArgs {
+            connection_string: self.connection_string.clone(),
+            ca: self.ca.clone(),
+            data: self.data.clone(),
+            hub: None,
+            via: None,
+        };
+        let target = target.resolve()?;
+        let tls = target.ca().map(trusting).transpose()?;
+        let ConnectionSubject::Identity(identity) = target.connection_string.subject else {
+            bail!(
+                "this connection string belongs to a policy; the device's is needed (…;DeviceId=…)"
+            );
+        };
+        Ok(Access {
+            hub: target.connection_string.host,
+            addresses: target.hosts,
+            identity,
+            key: Some(target.connection_string.key),
+            tls,
+        })
+    }
+
+    fn tls_with_certificate(&self, certificate: &Path, key: &Path) -> anyhow::Result<ClientConfig> {
+        let mut tls = match &self.ca {
+            Some(ca) => trusting(ca)?,
+            None => {
+                let mut roots = RootCertStore::empty();
+                roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+                ClientConfig::builder()
+                    .with_root_certificates(roots)
+                    .with_no_client_auth()
+            }
+        };
+        let unusable = |file: &Path| format!("cannot use {}", file.display());
+        let chain = certificates_from(&files::read_bytes(certificate)?);
+        let chain = chain.with_context(|| unusable(certificate))?;
+        let private = private_key_from(&files::read_bytes(key)?).with_context(|| unusable(key))?;
+        // Not `CertifiedKey::from_der`, which refuses the certificates of X.509 version 1 that the hub takes.
+        let signer = tls.crypto_provider().key_provider.load_private_key(private);
+        let certified = CertifiedKey::new(
+            chain.into_iter().map(Into::into).collect(),
+            signer.with_context(|| unusable(key))?,
+        );
+        if let Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) =
+            certified.keys_match()
+        {
+            bail!(
+                "{} is not the key of {}",
+                key.display(),
+                certificate.display()
+            );
+        }
+        tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified));
+        Ok(tls)
+    }
+}

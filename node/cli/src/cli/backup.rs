@@ -1,0 +1,215 @@
+//! `roost backup …`
+
+use std::io::IsTerminal as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, ensure};
+use clap::{Args, Subcommand};
+use indicatif::HumanBytes;
+use roost::backup::{self, Found, InputArgs, Output, Recipient};
+use roost::clock;
+use roost::files::{self, Access, Target};
+use roost::output::{Paint, say, tell};
+use roost::signals::Signals;
+use roost_model::nearest::{Reach, nearest};
+use roost_model::{ByteSize, HubName};
+use roost_partition::BackupRow;
+
+use crate::fetch_backup::{Options, fetch};
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost backup hub.backup
+  roost backup /var/backups/roost/ --rate 32MiB    a new file there, named by hub and time
+  roost backup - --no-events | gzip > hub.backup.gz
+  roost backup key backup.key                      prints the public key for --encrypt-to
+  roost backup verify hub.backup --key backup.key
+
+A backup holds identities, twins, policies, settings, CAs, consumer groups, checkpoints,
+messages, dead letters, feedback, events, files and routes. All keys of the hub are in it. The
+nodes' certificates and configuration files are not. `roost restore` brings it back.
+
+A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
+
+const SUBCOMMANDS: [&str; 2] = ["verify", "key"];
+/// Words that other commands have in this place.
+const OTHER_COMMANDS: [&str; 9] = [
+    "list", "ls", "show", "status", "create", "delete", "restore", "check", "info",
+];
+
+/// Save everything that a running hub holds
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(super) struct BackupArgs {
+    #[command(subcommand)]
+    command: Option<BackupCommand>,
+
+    /// A file, which is replaced once the backup is complete; a folder; or `-` for standard output
+    #[arg(value_name = "TARGET", required = true)]
+    to: Option<PathBuf>,
+
+    /// Leave the events out
+    #[arg(long)]
+    no_events: bool,
+
+    /// Leave the uploaded files out; a restore then has none
+    #[arg(long)]
+    no_files: bool,
+
+    /// Encrypt to this public key (age1…); may be given several times
+    #[arg(long, value_name = "KEY")]
+    encrypt_to: Vec<String>,
+
+    /// Read at most so much a second, such as 32MiB [default: no limit]
+    #[arg(long, value_name = "SIZE")]
+    rate: Option<ByteSize>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// Read a backup to its end, and tell whether it is complete and what it holds
+    Verify(InputArgs),
+    /// Make a secret key for encrypted backups, and print its public key
+    Key {
+        /// Where the secret key goes; keep it away from the hub and its backups
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+    },
+}
+
+impl BackupArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match &self.command {
+            Some(BackupCommand::Verify(input)) => verify(input),
+            Some(BackupCommand::Key { file }) => make_key(file),
+            None => self.back_up().await,
+        }
+    }
+
+    async fn back_up(self) -> anyhow::Result<()> {
+        let recipients = self.encrypt_to.iter().map(|key| Recipient::parse(key));
+        let recipients = recipients.collect::<Result<_, _>>()?;
+        ensure!(
+            self.rate.is_none_or(|rate| rate.bytes() >= 64 << 10),
+            "--rate must be at least 64KiB; a number without a unit means bytes"
+        );
+        let to = self.to.context("name a file or a folder")?;
+        refuse_command_as_file(&to)?;
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let file = file_for(to, client.host())?;
+        let options = Options {
+            events: !self.no_events,
+            files: !self.no_files,
+            rate: self.rate,
+        };
+        let mut signals = Signals::listen()?.without_hang_up();
+        let output = Output::open(&file, recipients)?;
+        let fetched = tokio::select! {
+            fetched = fetch(&client, &output, options) => fetched,
+            () = signals.stop() => Err(anyhow!("interrupted; there is no backup")),
+        };
+        output.close().await?;
+        let (backup, bytes) = fetched?;
+        let told = format!(
+            "{} to {}\n{backup}",
+            HumanBytes(bytes),
+            files::shown(&file, "output")
+        );
+        match files::target(&file) {
+            // The backup may be on standard output.
+            Ok(Target::Stream) => eprint!("{} {told}", Paint::stderr().good("saved")),
+            _ => tell!("{} {told}", Paint::stdout().good("saved")),
+        }
+        let (_, lacking) = backup.count_files();
+        ensure!(
+            self.no_files || lacking == 0,
+            "the backup can be restored, but lacks {lacking} files that no node could give: see `roost files status`"
+        );
+        Ok(())
+    }
+}
+
+/// Keeps a mistyped command from writing all keys of the hub into a new file of its name.
+fn refuse_command_as_file(target: &Path) -> anyhow::Result<()> {
+    let is_word = |word: &&str| word.chars().all(|one| one.is_ascii_alphabetic());
+    let Some(word) = target.to_str().filter(is_word).filter(|_| !target.exists()) else {
+        return Ok(());
+    };
+    let advice = match nearest(word, SUBCOMMANDS, Reach::Mistyped) {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None if OTHER_COMMANDS.contains(&word) => "it has `verify` and `key`.".to_owned(),
+        None => return Ok(()),
+    };
+    Err(anyhow!(
+        "`roost backup` has no command `{word}`; {advice} To save a backup under that name, write ./{word}"
+    ))
+}
+
+/// In a folder, or after a `/`, a file whose name sorts by time.
+fn file_for(target: PathBuf, hub: &HubName) -> anyhow::Result<PathBuf> {
+    if files::is_standard(&target) {
+        ensure!(
+            !std::io::stdout().is_terminal(),
+            "a backup is binary: send standard output to a file or a pipe"
+        );
+    } else if target.is_dir() || target.to_string_lossy().ends_with('/') {
+        files::create_folder(&target)?;
+        let now = clock::to_the_second(clock::after(Duration::ZERO));
+        return Ok(target.join(format!("{hub}-{now}.backup").replace(':', "")));
+    }
+    Ok(target)
+}
+
+fn verify(input: &InputArgs) -> anyhow::Result<()> {
+    let backup = input.read(|found| match found {
+        Found::Rows(id, rows) => rows
+            .iter()
+            .try_for_each(BackupRow::check)
+            .with_context(|| format!("partition {id}")),
+        Found::Hub(_) | Found::Discard(_) | Found::File(..) => Ok(()),
+    })?;
+    tell!(
+        "{} is {}\n{backup}",
+        files::shown(&input.file, "input"),
+        Paint::stdout().good("whole")
+    );
+    Ok(())
+}
+
+fn make_key(file: &Path) -> anyhow::Result<()> {
+    ensure!(
+        !file.is_file(),
+        "{} is there already, and backups may need the key in it",
+        file.display()
+    );
+    let (text, public) = backup::generate_key();
+    files::write(file, &text, Access::Owner)?;
+    if !files::is_standard(file) {
+        say!("{public}");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_that_looks_like_a_command_is_no_file_name() {
+        let refusal = |word: &str| {
+            refuse_command_as_file(Path::new(word))
+                .err()
+                .map(|error| error.to_string())
+        };
+        assert!(refusal("verfy").unwrap().contains("did you mean `verify`?"));
+        assert!(refusal("list").unwrap().ends_with("write ./list"));
+        for file in ["./list", "list.backup", "nightly", "-"] {
+            assert_eq!(refusal(file), None);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! `roost c2d dead-letters`
+
+use clap::Args;
+use roost::output::{Paint, Table, json, say, tell, value_text};
+use roost_model::DeviceId;
+
+use super::show;
+use crate::cli::input::device_id;
+use crate::service::{ServiceClient, TargetArgs};
+
+/// List, delete or resubmit a device's dead letters
+#[derive(Debug, Args)]
+pub(super) struct DeadLettersArgs {
+    /// The device
+    #[arg(value_name = "DEVICE", value_parser = device_id)]
+    device: DeviceId,
+
+    /// Print the dead letters as JSON, one a line
+    #[arg(long)]
+    json: bool,
+
+    /// Put this one back into the queue
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["delete", "clear"])]
+    resubmit: Option<u64>,
+
+    /// Delete this one
+    #[arg(long, value_name = "NUMBER", conflicts_with = "clear")]
+    delete: Option<u64>,
+
+    /// Delete all of them
+    #[arg(long)]
+    clear: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl DeadLettersArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let paint = Paint::stdout();
+        if let Some(number) = self.resubmit {
+            client.resubmit_dead_letter(&self.device, number).await?;
+            say!("{} dead letter {number}", paint.good("resubmitted"));
+        } else if self.clear || self.delete.is_some() {
+            client
+                .delete_dead_letters(&self.device, self.delete)
+                .await?;
+            match self.delete {
+                Some(number) => say!("{} dead letter {number}", paint.good("deleted")),
+                None => say!("{} all dead letters", paint.good("deleted")),
+            }
+        } else {
+            self.list(&client).await?;
+        }
+        Ok(())
+    }
+
+    async fn list(&self, client: &ServiceClient) -> anyhow::Result<()> {
+        let mut table = Table::new(["number", "reason", "dead-lettered", "sent", "id", "body"]);
+        let (mut after, mut count) = (None, 0);
+        loop {
+            let page = client.messages(&self.device, "deadletters", after).await?;
+            after = show::last_sequence(&page);
+            count += page.len();
+            if page.is_empty() {
+                break;
+            }
+            for letter in &page {
+                if self.json {
+                    say!("{}", json(letter)?);
+                    continue;
+                }
+                table.row([
+                    value_text(&letter["sequenceNumber"]),
+                    value_text(&letter["reason"]),
+                    value_text(&letter["deadLetteredTimeUtc"]),
+                    value_text(&letter["enqueuedTimeUtc"]),
+                    show::message_id(letter),
+                    show::body(letter),
+                ]);
+            }
+        }
+        if !self.json && count == 0 {
+            say!("{} has no dead letters", self.device);
+        } else if !self.json {
+            tell!("{table}");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,71 @@
+//! `roost c2d feedback`
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use roost::output::{Paint, json, one_line, say, value_text};
+
+use crate::cli::duration;
+use crate::service::{ServiceClient, TargetArgs};
+
+/// The interval of polls while there is no feedback.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Print what became of messages that were sent with --ack; printed records are completed
+#[derive(Debug, Args)]
+pub(super) struct FeedbackArgs {
+    /// How long to wait for more; feedback is ready 15 seconds after the outcome
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "0s")]
+    wait: Duration,
+
+    /// Print the records as JSON, one a line
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl FeedbackArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let (began, mut count) = (Instant::now(), 0);
+        loop {
+            if let Some(batch) = client.receive_feedback().await? {
+                for record in &batch.records {
+                    self.print(record)?;
+                }
+                count += batch.records.len();
+                client.complete_feedback(&batch.lock).await?;
+            } else if began.elapsed() >= self.wait {
+                break;
+            } else {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+        if count == 0 && !self.json {
+            say!("there is no feedback yet");
+        }
+        Ok(())
+    }
+
+    fn print(&self, record: &serde_json::Value) -> anyhow::Result<()> {
+        if self.json {
+            say!("{}", json(record)?);
+            return Ok(());
+        }
+        let paint = Paint::stdout();
+        let status = value_text(&record["statusCode"]);
+        let device = value_text(&record["deviceId"]);
+        let id = value_text(&record["originalMessageId"]);
+        let at = value_text(&record["enqueuedTimeUtc"]);
+        let status = if status == "Success" {
+            paint.good(status)
+        } else {
+            paint.bad(status)
+        };
+        let (at, id) = (one_line(&at), one_line(&id));
+        say!("{at}  {status}  {}  {id}", paint.name(device));
+        Ok(())
+    }
+}

@@ -1,0 +1,167 @@
+//! `roost ca …`
+
+mod verify;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::files;
+use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost_admin::CertificateAuthority;
+
+use crate::service::{Received, ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost pki device-ca --pki ./device-pki           a CA of your own
+  roost ca add factory device-pki/ca.pem
+  roost ca verify factory --pki ./device-pki       proves that its key is yours
+  roost pki device-cert thermostat-1 --pki ./device-pki
+  roost device create thermostat-1 --x509-ca       it now connects with its certificate
+
+A CA whose key is elsewhere:
+  roost ca verify factory                          prints a code
+  roost ca verify factory --proof proof.pem        a certificate for that code, signed there
+  roost ca crl factory crl.pem                     its revocation list";
+
+/// Manage the CAs that issue device certificates
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct CaArgs {
+    #[command(subcommand)]
+    command: CaCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum CaCommand {
+    List(ListArgs),
+    Add(AddArgs),
+    Verify(verify::VerifyArgs),
+    Crl(CrlArgs),
+    Delete(DeleteArgs),
+}
+
+/// List the CAs
+#[derive(Debug, Args)]
+struct ListArgs {
+    /// Print them as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Register a CA, or another certificate for one
+#[derive(Debug, Args)]
+struct AddArgs {
+    /// A name for the CA: letters, digits, `-`, `.` and `_`
+    name: String,
+
+    /// Its certificate, PEM or DER
+    #[arg(value_name = "FILE")]
+    certificate: PathBuf,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Install a revocation list; connections of the devices in it are cut
+#[derive(Debug, Args)]
+struct CrlArgs {
+    /// The CA
+    name: String,
+
+    /// The list, PEM or DER
+    #[arg(value_name = "FILE")]
+    list: PathBuf,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Delete a CA; connections of its devices are cut
+#[derive(Debug, Args)]
+struct DeleteArgs {
+    /// The CA
+    name: String,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl CaArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            CaCommand::List(args) => args.execute().await,
+            CaCommand::Verify(args) => args.execute().await,
+            CaCommand::Add(args) => {
+                let path = ["admin", "certificates", &args.name];
+                upload(&args.target, Method::PUT, &path, &args.certificate).await?;
+                say!("{} {}", Paint::stdout().good("added"), args.name);
+                say!(
+                    "  it counts once `roost ca verify {}` has proven possession",
+                    args.name
+                );
+                Ok(())
+            }
+            CaCommand::Crl(args) => {
+                let path = ["admin", "certificates", &args.name, "crl"];
+                let authority = upload(&args.target, Method::PUT, &path, &args.list).await?;
+                let entries = authority.revocation_list.map_or(0, |list| list.entries);
+                say!("{} {} entries", Paint::stdout().good("in force:"), entries);
+                Ok(())
+            }
+            CaCommand::Delete(args) => {
+                let client = ServiceClient::new(&args.target.resolve()?)?;
+                client
+                    .delete(&["admin", "certificates", &args.name])
+                    .await?;
+                say!("{} {}", Paint::stdout().good("deleted"), args.name);
+                Ok(())
+            }
+        }
+    }
+}
+
+impl ListArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let answer = client.get(&["admin", "certificates"], &[]).await?;
+        let authorities: Received<Vec<CertificateAuthority>> = answer.json().await?;
+        if self.json {
+            say!("{}", pretty_json(&authorities)?);
+            return Ok(());
+        }
+        if authorities.is_empty() {
+            say!("there are no certificate authorities; `roost ca add` registers one");
+            return Ok(());
+        }
+        let mut table = Table::new(["authority", "verified", "subject", "expires", "revoked"]);
+        for authority in authorities.iter() {
+            let revoked = authority.revocation_list.as_ref();
+            table.row([
+                authority.name.clone(),
+                if authority.is_verified { "yes" } else { "no" }.to_owned(),
+                authority.subject.clone(),
+                authority.expiry.chars().take(10).collect(),
+                revoked.map_or_else(|| "-".to_owned(), |list| list.entries.to_string()),
+            ]);
+        }
+        tell!("{table}");
+        Ok(())
+    }
+}
+
+/// Sends a file as it is; the CA as it then is comes back.
+async fn upload(
+    target: &TargetArgs,
+    method: Method,
+    path: &[&str],
+    file: &Path,
+) -> anyhow::Result<CertificateAuthority> {
+    let bytes = files::read_bytes(file)?;
+    let client = ServiceClient::new(&target.resolve()?)?;
+    Ok(client.send_bytes(method, path, bytes).await?.json().await?)
+}

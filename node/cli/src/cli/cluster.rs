@@ -1,0 +1,151 @@
+//! `roost cluster status`, `verify`, `join`, `remove`, `healing`, `upgrade` and `key`
+
+mod healing;
+mod key;
+mod status;
+mod verify;
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::daemon::config::is_host_and_port;
+use roost::output::{Paint, say};
+use roost_admin::{ClusterLevel, JoinNode};
+use serde_json::json;
+
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost cluster status                                 status 1 when something is wrong
+  roost cluster status --may-stop 2 --wait             before node 2 is restarted
+  roost cluster verify                                 do all replicas hold the same?
+  roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started
+  roost cluster remove --id 2                          node 2 is dead or is to be taken away
+  roost cluster healing on --after 10m                 recreate the replicas of a dead node
+  roost cluster upgrade                                when all nodes run the new release for good
+  roost cluster key --out cluster.key                  before a second hub is created
+
+To replace a dead node: start a new one under a new id with the same peers in its configuration,
+join it, then remove the dead one. All hubs serve throughout.
+
+These commands need the cluster key or, as long as there is none, the key of the hub's owner.";
+
+/// See and change which nodes form the cluster
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ClusterArgs {
+    #[command(subcommand)]
+    command: ClusterCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ClusterCommand {
+    Status(status::StatusArgs),
+    Verify(verify::VerifyArgs),
+    Join(JoinArgs),
+    Remove(RemoveArgs),
+    Healing(healing::HealingArgs),
+    Upgrade(UpgradeArgs),
+    Key(key::KeyArgs),
+}
+
+/// Add a running node to the cluster
+#[derive(Debug, Args)]
+struct JoinArgs {
+    /// Number of the node, never used by another one before
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    id: u64,
+
+    /// Where the other nodes reach it
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    address: String,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Remove a node from the cluster, dead or alive
+#[derive(Debug, Args)]
+struct RemoveArgs {
+    /// Number of the node
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    id: u64,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Finish an upgrade: let the cluster use what the new release brings
+///
+/// Every node must run the new release. Until then, and for as long as you like, each node can go back to the release
+/// before; afterwards none can.
+#[derive(Debug, Args)]
+struct UpgradeArgs {
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ClusterArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            ClusterCommand::Status(args) => args.execute().await,
+            ClusterCommand::Verify(args) => args.execute().await,
+            ClusterCommand::Join(args) => args.execute().await,
+            ClusterCommand::Remove(args) => args.execute().await,
+            ClusterCommand::Healing(args) => args.execute().await,
+            ClusterCommand::Upgrade(args) => args.execute().await,
+            ClusterCommand::Key(args) => args.execute().await,
+        }
+    }
+}
+
+impl JoinArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let body = JoinNode {
+            id: Some(self.id),
+            address: Some(self.address),
+        };
+        client
+            .send_json(Method::POST, &["admin", "cluster", "nodes"], &body)
+            .await?;
+        say!("{} node {}", Paint::stdout().good("joined"), self.id);
+        Ok(())
+    }
+}
+
+impl RemoveArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        client
+            .delete(&["admin", "cluster", "nodes", &self.id.to_string()])
+            .await?;
+        say!("{} node {}", Paint::stdout().good("removed"), self.id);
+        Ok(())
+    }
+}
+
+impl UpgradeArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let path = ["admin", "cluster", "upgrade"];
+        let answer = client.send_json(Method::POST, &path, &json!({})).await?;
+        let ClusterLevel { level } = answer.json().await?;
+        let done = Paint::stdout().good("the upgrade is finished");
+        say!("{done}: the cluster works at level {level}");
+        Ok(())
+    }
+}
+
+/// The query that chooses a hub; without it a node means the first one.
+fn hub_query(hub: Option<&str>) -> Vec<(&'static str, &str)> {
+    Vec::from_iter(hub.map(|hub| ("hub", hub)))
+}
+
+fn address(text: &str) -> Result<String, String> {
+    if is_host_and_port(text) {
+        Ok(text.to_owned())
+    } else {
+        Err("write HOST:PORT, for example 10.0.0.4:7600".to_owned())
+    }
+}

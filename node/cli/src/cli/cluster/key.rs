@@ -1,0 +1,71 @@
+//! `roost cluster key`
+
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use reqwest::Method;
+use roost::files::{self, Access, FileError, PartFile, Target};
+use roost::output::{Paint, one_line};
+use roost_admin::ClusterKey;
+use roost_cluster::CLUSTER_KEY_NAME;
+use serde_json::json;
+
+use crate::service::{ServiceClient, TargetArgs};
+
+/// Make the cluster key, which takes the rights over nodes and hubs from the hub's owner
+///
+/// From then on `roost cluster …` and `roost hub create|list|delete` need its connection string. It opens no hub. A
+/// cluster needs it before it gets a second hub.
+#[derive(Debug, Args)]
+pub(super) struct KeyArgs {
+    /// Write its connection string to this file, for its owner only; `-` is standard output
+    #[arg(long, value_name = "FILE", default_value = "-")]
+    out: PathBuf,
+
+    /// Replace the key that the cluster has, which stops working at once
+    #[arg(long)]
+    replace: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl KeyArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let target = self.target.resolve_cluster()?;
+        let exists = target.policy()? == CLUSTER_KEY_NAME;
+        ensure!(
+            self.replace || !exists,
+            "the cluster has a key already: --replace makes a new one, and `roost policy recover --cluster` prints it"
+        );
+        self.check_writable()
+            .map_err(|error| FileError::new("write", &self.out, error))?;
+        let client = ServiceClient::new(&target)?;
+        let answer = client
+            .send_json(Method::POST, &["admin", "cluster", "key"], &json!({}))
+            .await?;
+        let key: ClusterKey = answer.json().await?;
+        let line = format!("{}\n", one_line(&key.connection_string));
+        files::write(&self.out, &line, Access::Owner).context(
+            "the new key is in force, and `roost policy recover --cluster` on a node prints it",
+        )?;
+        let done = Paint::stderr().good(if exists { "replaced" } else { "made" });
+        let usage = match target.is_development {
+            true => "find it in the development cluster",
+            false => "need it as their --connection-string",
+        };
+        eprintln!(
+            "{done} the cluster key; `roost cluster` and `roost hub create|list|delete` {usage}"
+        );
+        Ok(())
+    }
+
+    /// Tries the file's folder before the caller's own key loses its rights.
+    fn check_writable(&self) -> std::io::Result<()> {
+        match files::target(&self.out)? {
+            Target::File(file) => PartFile::of(file).create().map(drop),
+            Target::Stream => Ok(()),
+        }
+    }
+}

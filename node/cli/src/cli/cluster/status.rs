@@ -1,0 +1,269 @@
+//! `roost cluster status`
+
+mod findings;
+mod report;
+
+use std::time::Duration;
+
+use anyhow::bail;
+use clap::Args;
+use roost::output::{pretty_json, say, tell};
+use roost_admin::ClusterStatus;
+
+use super::hub_query;
+use crate::cli::duration;
+use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
+use findings::{problems, reason_to_keep};
+use report::{PartitionReport, Report};
+
+/// How often a command that waits looks again.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Show the nodes, the hubs, and the cluster's health
+///
+/// Exits with status 1 when a node is down, a partition has no leader, a replica is missing, behind or differs, a
+/// disk is full, or a certificate of a node has expired.
+#[derive(Debug, Args)]
+pub(super) struct StatusArgs {
+    /// Print what the node answers as JSON
+    #[arg(long)]
+    json: bool,
+
+    /// Show each partition too: of all hubs, or of the one in --hub
+    #[arg(long)]
+    partitions: bool,
+
+    /// Ask only whether this node may be stopped now: every partition has a majority without it
+    #[arg(long, value_name = "NODE")]
+    may_stop: Option<u64>,
+
+    /// Wait until the check passes, for 5 minutes or as long as given
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "5m", value_parser = duration)]
+    wait: Option<Duration>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl StatusArgs {
+    pub(super) async fn execute(mut self) -> anyhow::Result<()> {
+        let hub = self.target.hub.take().map(String::from);
+        let hub = hub.as_deref();
+        let mut client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let status = match self.wait {
+            None => fetch_status(&client, hub).await?,
+            Some(limit) => self.wait(&mut client, hub, limit).await?,
+        };
+        let objection = self.objection(&status);
+        if self.json {
+            say!("{}", pretty_json(&status)?);
+        } else if let Some(id) = self.may_stop {
+            if objection.is_none() {
+                say!("node {id} may be stopped now");
+            }
+        } else {
+            tell!(
+                "{}",
+                Report {
+                    status: &status,
+                    partitions: self.partitions || hub.is_some()
+                }
+            );
+            if self.partitions && hub.is_none() {
+                for other in status.hubs.iter().filter(|other| other.name != status.hub) {
+                    let status = fetch_status(&client, Some(&other.name)).await?;
+                    tell!("{}", PartitionReport(&status));
+                }
+            }
+        }
+        match objection {
+            Some(objection) => bail!(objection),
+            None => Ok(()),
+        }
+    }
+
+    /// The reason to end with status 1, if there is one.
+    fn objection(&self, status: &ClusterStatus) -> Option<String> {
+        if let Some(id) = self.may_stop {
+            return reason_to_keep(status, id);
+        }
+        let problems = problems(status).join("; ");
+        (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))
+    }
+
+    /// Asks until the answer is yes, or the time is over. A node that is being restarted does not answer meanwhile.
+    async fn wait(
+        &self,
+        client: &mut ServiceClient,
+        hub: Option<&str>,
+        limit: Duration,
+    ) -> anyhow::Result<Received<ClusterStatus>> {
+        let deadline = tokio::time::Instant::now() + limit;
+        loop {
+            let answer = fetch_status(client, hub).await;
+            let is_yes = matches!(&answer, Ok(status) if self.objection(status).is_none());
+            let error = answer
+                .as_ref()
+                .err()
+                .and_then(anyhow::Error::downcast_ref::<ServiceError>);
+            let lacks_rights = error.is_some_and(ServiceError::lacks_rights);
+            if lacks_rights && self.target.connection_string.is_none() {
+                // A development cluster tells its cluster key only once a node runs.
+                *client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+            } else if lacks_rights {
+                return answer;
+            }
+            if is_yes || tokio::time::Instant::now() >= deadline {
+                return answer;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+async fn fetch_status(
+    client: &ServiceClient,
+    hub: Option<&str>,
+) -> anyhow::Result<Received<ClusterStatus>> {
+    let answer = client.get(&["admin", "cluster"], &hub_query(hub)).await?;
+    Ok(answer.json().await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_is_down_and_a_partition_without_leader_are_seen() {
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "metaLeader": 1,
+            "nodes": [
+                {"id": 1, "address": "a:7600", "incarnation": 2, "reachable": true, "leads": 1, "replicas": 2},
+                {"id": 2, "address": "b:7600", "incarnation": 1, "reachable": false, "leads": 0, "replicas": 2},
+                {"id": 3, "address": "c:7600", "incarnation": 0, "reachable": false, "leads": 0, "replicas": 0},
+            ],
+            "partitions": [
+                {"id": 0, "leader": 1, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 9000, "appliedIndex": 9000,
+                    "replicated": {"1": 9000, "2": 4000, "3": 8999}},
+                {"id": 1, "leader": null, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 1, "appliedIndex": 1},
+                {"id": 2, "leader": null, "replicas": [2, 3], "voters": [], "term": null, "lastLogIndex": null, "appliedIndex": null},
+            ],
+        });
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let text = Report {
+            status: &status,
+            partitions: true,
+        }
+        .to_string();
+        assert!(
+            text.contains("  1     a:7600   up             1 + meta  2         2       0.1.0    -          -\n"),
+            "{text}"
+        );
+        assert!(text.contains("b:7600   down"), "{text}");
+        assert_eq!(
+            reason_to_keep(&status, 1).as_deref(),
+            Some("node 2 is down")
+        );
+        assert!(text.contains("c:7600   never started"), "{text}");
+        assert!(text.contains("1 partitions have no leader"), "{text}");
+        assert!(
+            text.contains("node 2 is 5000 entries behind in partition 0"),
+            "{text}"
+        );
+        assert!(
+            text.contains("  1          -       1 2       1 2\n"),
+            "{text}"
+        );
+        assert!(
+            text.contains("  2          ?       2 3       ?\n"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn zones_evacuated_nodes_and_self_healing_are_shown() {
+        let node = |id, zone: Option<&str>, evacuated: bool| {
+            json!({"id": id, "address": "a:7600", "incarnation": 1, "reachable": !evacuated, "leads": 0,
+                "replicas": 0, "zone": zone, "evacuated": evacuated})
+        };
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "partitions": [], "problems": [],
+            "nodes": [node(1, Some("east"), false), node(2, None, true)],
+            "healing": {"enabled": true, "afterSeconds": 600},
+        });
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let text = Report {
+            status: &status,
+            partitions: false,
+        }
+        .to_string();
+        for part in [
+            "address  zone  state",
+            "a:7600   east  up  ",
+            "a:7600   -     down, evacuated",
+            "self-healing: on, after 10m\n",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
+
+    #[test]
+    fn the_error_names_the_problems() {
+        #[derive(Parser)]
+        struct Line {
+            #[command(flatten)]
+            status: StatusArgs,
+        }
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "metaLeader": 1, "nodes": [], "partitions": [],
+            "problems": ["node 3 is down", "no leader: partition 0"],
+        });
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let command = Line::parse_from(["status", "--json"]).status;
+        assert_eq!(
+            command.objection(&status).unwrap(),
+            "the cluster is not healthy: node 3 is down; no leader: partition 0"
+        );
+    }
+
+    #[test]
+    fn the_node_says_itself_what_is_wrong_and_who_may_be_stopped() {
+        let node = |id, reachable, needed: Option<&str>, offset| {
+            json!({"id": id, "address": "a:7600", "incarnation": 1, "reachable": reachable, "leads": 0, "replicas": 0,
+                "needed": needed, "clockOffsetSeconds": offset})
+        };
+        let document = json!({
+            "name": "roost", "answeredBy": 1, "metaLeader": 1, "partitions": [],
+            "nodes": [node(1, true, Some("it is"), 0.01), node(2, true, None, 172_800.2), node(3, false, None, 0.0)],
+            "problems": ["node 3 is down"], "notes": ["the clock of node 2 is 2days ahead"],
+        });
+        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        assert_eq!(problems(&status), ["node 3 is down"]);
+        assert_eq!(reason_to_keep(&status, 1).as_deref(), Some("it is"));
+        assert_eq!(reason_to_keep(&status, 2), None);
+        assert_eq!(
+            reason_to_keep(&status, 3).as_deref(),
+            Some("node 3 is down already")
+        );
+        assert_eq!(
+            reason_to_keep(&status, 4).as_deref(),
+            Some("there is no node 4")
+        );
+        let text = Report {
+            status: &status,
+            partitions: false,
+        }
+        .to_string();
+        assert!(
+            text.contains("  ok\n") && text.contains("+172800 s\n"),
+            "{text}"
+        );
+        assert!(
+            text.ends_with("\nnode 3 is down\n\nthe clock of node 2 is 2days ahead\n"),
+            "{text}"
+        );
+    }
+}

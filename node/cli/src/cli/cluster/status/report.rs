@@ -1,0 +1,158 @@
+//! The answer, for people.
+
+use std::fmt;
+
+use indicatif::HumanBytes;
+use roost::output::{Paint, Table, one_line};
+use roost_admin::{ClusterStatus, NodeStatus};
+
+use super::findings::problems;
+use crate::cli::cluster::healing::healing_line;
+use crate::service::hub_table;
+
+/// Seconds by which a clock may be off without being marked.
+const CLOCK_TOLERATED: f64 = 1.0;
+
+/// After the address; only where a node names a zone.
+const ZONE_COLUMN: usize = 2;
+
+/// The output of `roost cluster status`.
+pub(super) struct Report<'a> {
+    pub(super) status: &'a ClusterStatus,
+    /// Whether each partition has a line.
+    pub(super) partitions: bool,
+}
+
+impl fmt::Display for Report<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let status = self.status;
+        let paint = Paint::stdout();
+        let name = paint.strong(&status.name);
+        writeln!(f, "{name} as node {} sees it\n", status.answered_by)?;
+        write!(f, "{}", nodes(status).indented(2))?;
+        if status.hubs.len() > 1 {
+            write!(f, "\n{}", hub_table(&status.hubs).indented(2))?;
+        }
+        if let Some(healing) = status.healing {
+            writeln!(f, "\n  {}", healing_line(healing))?;
+        }
+        for problem in problems(status) {
+            writeln!(f, "\n{}", paint.bad(problem))?;
+        }
+        for note in &status.notes {
+            writeln!(f, "\n{}", one_line(note))?;
+        }
+        if self.partitions {
+            write!(f, "{}", PartitionReport(status))?;
+        }
+        Ok(())
+    }
+}
+
+/// The partitions of one hub, under its name if the cluster has several.
+pub(super) struct PartitionReport<'a>(pub(super) &'a ClusterStatus);
+
+impl fmt::Display for PartitionReport<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(status) = self;
+        if status.hubs.len() > 1 {
+            write!(f, "\n{}", Paint::stdout().strong(&status.hub))?;
+        }
+        write!(f, "\n{}", partitions(status).indented(2))
+    }
+}
+
+fn nodes(status: &ClusterStatus) -> Table {
+    let has_zones = status.nodes.iter().any(|node| node.zone.is_some());
+    let mut header = vec![
+        "node",
+        "address",
+        "state",
+        "leads",
+        "replicas",
+        "starts",
+        "release",
+        "disk free",
+        "clock",
+    ];
+    if has_zones {
+        header.insert(ZONE_COLUMN, "zone");
+    }
+    let mut table = Table::with_header(header.into_iter().map(str::to_owned).collect());
+    for node in &status.nodes {
+        let state = match (node.reachable, node.incarnation) {
+            (true, _) => "up",
+            (false, 0) => "never started",
+            (false, _) => "down",
+        };
+        let leads_meta = status.meta_leader == Some(node.id);
+        let mut row = vec![
+            node.id.to_string(),
+            node.address.clone(),
+            format!("{state}{}", if node.evacuated { ", evacuated" } else { "" }),
+            format!("{}{}", node.leads, if leads_meta { " + meta" } else { "" }),
+            node.replicas.to_string(),
+            node.incarnation.to_string(),
+            release(status, node),
+            node.free_bytes
+                .map_or("-".to_owned(), |bytes| HumanBytes(bytes).to_string()),
+            clock(node),
+        ];
+        if has_zones {
+            row.insert(ZONE_COLUMN, node.zone.as_deref().unwrap_or("-").to_owned());
+        }
+        table.push(row);
+    }
+    table
+}
+
+/// A node of an earlier release names no versions, but those of its time follow from what it tells.
+fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
+    let inferred = match node.newest_level {
+        Some(1) => "0.1.0",
+        Some(2..=5) => "0.2.0",
+        Some(_) => "later",
+        None if status.problems.is_none() && node.id == status.answered_by => "0.1.0",
+        None => "-",
+    };
+    one_line(node.release.as_deref().unwrap_or(inferred)).to_string()
+}
+
+/// `ok`, or by how many seconds it is off.
+fn clock(node: &NodeStatus) -> String {
+    match node.clock_offset_seconds {
+        None => "-".to_owned(),
+        Some(offset) if offset.abs() <= CLOCK_TOLERATED => "ok".to_owned(),
+        Some(offset) => format!("{offset:+.0} s"),
+    }
+}
+
+fn partitions(status: &ClusterStatus) -> Table {
+    let mut table = Table::new(["partition", "leader", "replicas", "voters"]);
+    for partition in &status.partitions {
+        let leader = partition.leader;
+        // A node of release 0.1 asks no others, and knows nothing of partitions that it holds no replica of.
+        let is_unknown = status.problems.is_none() && partition.voters.is_empty();
+        let none = if is_unknown { "?" } else { "-" };
+        let voters = match partition.copies.as_slice() {
+            [] => &partition.voters,
+            _ => &partition.copies,
+        };
+        table.row([
+            partition.id.to_string(),
+            leader.map_or(none.to_owned(), |leader| leader.to_string()),
+            list(&partition.replicas),
+            if is_unknown {
+                none.to_owned()
+            } else {
+                list(voters)
+            },
+        ]);
+    }
+    table
+}
+
+fn list(nodes: &[u64]) -> String {
+    let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+    nodes.join(" ")
+}

@@ -1,0 +1,154 @@
+//! `roost cluster verify`
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::bail;
+use clap::Args;
+use roost::output::{Paint, one_line, say};
+use roost_admin::{ClusterStatus, ReplicaChecksums};
+
+use super::hub_query;
+use crate::service::{ServiceClient, ServiceError, TargetArgs};
+
+/// How long the replicas of one partition may take to read all their rows.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+/// Compare all replicas of each partition, row by row: of all hubs, or of the one in --hub
+#[derive(Debug, Args)]
+pub(super) struct VerifyArgs {
+    /// Only this partition, of the first hub or of the one in --hub
+    #[arg(long, value_name = "NUMBER")]
+    partition: Option<u16>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl VerifyArgs {
+    pub(super) async fn execute(mut self) -> anyhow::Result<()> {
+        let hub = self.target.hub.take().map(String::from);
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let partitions = match self.partition {
+            Some(one) => vec![(hub, one)],
+            None => list_partitions(&client, hub).await?,
+        };
+        let paint = Paint::stdout();
+        let mut odd = 0;
+        for (hub, partition) in &partitions {
+            let label = match hub {
+                Some(hub) => format!("{} partition {partition}", one_line(hub)),
+                None => format!("partition {partition}"),
+            };
+            let query = hub_query(hub.as_deref());
+            let id = partition.to_string();
+            let path = ["admin", "cluster", "partitions", &id, "checksums"];
+            let compared = async {
+                client
+                    .get_within(&path, &query, SCAN_TIMEOUT)
+                    .await?
+                    .json::<ReplicaChecksums>()
+                    .await
+            };
+            let verdict = match compared.await {
+                Ok(compared) => verdict(&compared),
+                // A partition that cannot be compared must not hide a difference in the next one.
+                Err(error @ ServiceError::Refused(_)) if error.is_transient() => {
+                    Err(format!("not compared: {error}"))
+                }
+                Err(error) => return Err(error.into()),
+            };
+            match verdict {
+                Ok(text) => say!("{label}: {}", paint.good(text)),
+                Err(text) => {
+                    odd += 1;
+                    say!("{label}: {}", paint.bad(text));
+                }
+            }
+        }
+        if odd > 0 {
+            bail!(
+                "{odd} of {} partitions differ or could not be compared",
+                partitions.len()
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The partitions of one hub or of all, each with its hub's name unless the cluster has only that hub.
+async fn list_partitions(
+    client: &ServiceClient,
+    hub: Option<String>,
+) -> anyhow::Result<Vec<(Option<String>, u16)>> {
+    let query = hub_query(hub.as_deref());
+    let status: ClusterStatus = client
+        .get(&["admin", "cluster"], &query)
+        .await?
+        .json()
+        .await?;
+    if hub.is_some() || status.hubs.len() < 2 {
+        return Ok(status
+            .partitions
+            .iter()
+            .map(|one| (hub.clone(), one.id))
+            .collect());
+    }
+    let hubs = status.hubs.iter();
+    Ok(hubs
+        .flat_map(|hub| (0..hub.partitions).map(|id| (Some(hub.name.clone()), id)))
+        .collect())
+}
+
+/// A sentence on the replicas; `Err` if one differs or has not answered.
+fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
+    let mut by_checksum: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut silent = Vec::new();
+    for (node, checksum) in &checksums.replicas {
+        match checksum {
+            Some(checksum) => by_checksum
+                .entry(checksum)
+                .or_default()
+                .push(node.to_string()),
+            None => silent.push(node.to_string()),
+        }
+    }
+    let entry = checksums.applied_index;
+    if by_checksum.len() > 1 {
+        let groups = by_checksum.iter();
+        let groups = groups.map(|(sum, nodes)| format!("{sum} at {}", nodes.join(", ")));
+        let groups: Vec<String> = groups.collect();
+        return Err(format!(
+            "replicas differ at entry {entry}: {}",
+            groups.join("; ")
+        ));
+    }
+    let alike: Vec<String> = by_checksum.into_values().flatten().collect();
+    let alike = format!("the same at nodes {}, entry {entry}", alike.join(", "));
+    match silent.is_empty() {
+        true => Ok(alike),
+        false => Err(format!("{alike}; no answer from {}", silent.join(", "))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    fn verdict(replicas: serde_json::Value) -> Result<String, String> {
+        let document = json!({"partition": 3, "appliedIndex": 7, "replicas": replicas});
+        super::verdict(&serde_json::from_value(document).unwrap())
+    }
+
+    #[test]
+    fn a_copy_that_differs_or_is_not_there_is_named() {
+        let same = verdict(json!({"1": "a", "2": "a", "3": "a"}));
+        assert_eq!(same, Ok("the same at nodes 1, 2, 3, entry 7".to_owned()));
+        let odd = verdict(json!({"1": "a", "2": "b", "3": "a"}));
+        let text = "replicas differ at entry 7: a at 1, 3; b at 2";
+        assert_eq!(odd, Err(text.to_owned()));
+        let away = verdict(json!({"1": "a", "2": null, "3": "a"}));
+        let text = "the same at nodes 1, 3, entry 7; no answer from 2";
+        assert_eq!(away, Err(text.to_owned()));
+    }
+}

@@ -1,0 +1,61 @@
+//! `roost config print` and `roost config example`
+
+use std::path::PathBuf;
+
+use clap::{Args, Command, CommandFactory as _, Subcommand};
+use roost::daemon::config::{EXAMPLE, NodeConfig, unknown_variables};
+use roost::output::{Paint, tell};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost config example > /etc/roost/node.toml
+  roost config print --config /etc/roost/node.toml
+  ROOST_LOG__FORMAT=json roost config print --config node.toml    environment included";
+
+/// Show and check configurations
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ConfigArgs {
+    #[command(subcommand)]
+    command: ConfigCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ConfigCommand {
+    /// Check a configuration and print what is in force: file, environment and defaults
+    Print {
+        /// Configuration of a node (TOML)
+        #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
+        config: PathBuf,
+    },
+    /// Print a commented configuration of the first of three bare-metal nodes
+    Example,
+}
+
+impl ConfigArgs {
+    pub(super) fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            ConfigCommand::Print { config } => {
+                let config = NodeConfig::load(&config)?;
+                for told in unknown_variables(&config, &variables()) {
+                    eprintln!("{}: {told}", Paint::stderr().bad("warning"));
+                }
+                tell!("{}", config.to_toml()?);
+            }
+            ConfigCommand::Example => tell!("{EXAMPLE}"),
+        }
+        Ok(())
+    }
+}
+
+/// The environment variables that the commands read.
+pub(super) fn variables() -> Vec<String> {
+    let mut commands: Vec<Command> = vec![super::Cli::command()];
+    let mut variables = Vec::new();
+    while let Some(command) = commands.pop() {
+        let read = command.get_arguments().filter_map(clap::Arg::get_env);
+        variables.extend(read.map(|name| name.to_string_lossy().into_owned()));
+        commands.extend(command.get_subcommands().cloned());
+    }
+    variables
+}

@@ -1,0 +1,378 @@
+//! `roost configuration …`
+
+use std::collections::BTreeMap;
+
+use anyhow::ensure;
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::output::{Paint, Table, pretty_json, say, tell, value_text};
+use roost_model::DeviceId;
+use serde::Serialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::identity::IdentityArgs;
+use super::input;
+use super::job::print_preview;
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost configuration create base --where '*' --content '{\"interval\": 300}'
+  roost configuration create north --where \"tags.site = 'north'\" --content north.json --priority 10
+  roost configuration update north --priority 20
+  roost configuration explain pump-1                which configuration has set each path
+  roost configuration delete north --remove-settings
+  roost configuration create plant --where \"tags.site = 'plant'\" --content deployment.json
+  roost configuration set-modules gateway-1 --content deployment.json";
+
+const MODULES_CONTENT: &str = "modulesContent";
+
+/// Keep desired properties or IoT Edge modules on every device that meets a condition, also on those that come later
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ConfigurationArgs {
+    #[command(subcommand)]
+    command: ConfigurationCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ConfigurationCommand {
+    /// Create a configuration
+    #[command(mut_arg("condition", |condition| condition.required(true)))]
+    Create {
+        #[command(flatten)]
+        fields: Fields,
+        /// JSON or a file: desired properties, paths such as {"properties.desired.a": 1}, IoT Hub's `content`, or an
+        /// IoT Edge deployment manifest
+        #[arg(long, value_name = "JSON")]
+        content: String,
+        /// Only count the devices
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Change a configuration's condition, priority, labels or metrics; its content cannot be changed
+    Update(Fields),
+    /// List configurations with their counts
+    List(Common),
+    /// Show a configuration with its metrics, as JSON
+    Show(Named),
+    /// Delete a configuration; its paths go to the next one that has them, and otherwise stay
+    Delete {
+        #[command(flatten)]
+        named: Named,
+        /// Remove its paths from the twins
+        #[arg(long)]
+        remove_settings: bool,
+    },
+    /// Set the modules of one IoT Edge device that no deployment targets
+    SetModules {
+        /// The IoT Edge device
+        #[arg(value_name = "DEVICE", value_parser = input::device_id)]
+        device: DeviceId,
+        /// JSON or a file: a deployment manifest
+        #[arg(long, value_name = "JSON")]
+        content: String,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show which configuration has set each path of a twin, and which have lost
+    Explain {
+        #[command(flatten)]
+        identity: IdentityArgs,
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Fields {
+    /// A condition on tags, reported properties or the id; `*` for all, `FROM devices.modules WHERE …` for modules
+    #[arg(long = "where", value_name = "CONDITION")]
+    condition: Option<String>,
+    /// The higher one wins a path, and of equal ones the newer [default: 0]
+    #[arg(long, allow_negative_numbers = true)]
+    priority: Option<i32>,
+    /// A label; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    label: Vec<(String, String)>,
+    /// A query whose rows are counted; may be repeated
+    #[arg(long, value_name = "NAME=QUERY", value_parser = pair)]
+    metric: Vec<(String, String)>,
+    #[command(flatten)]
+    named: Named,
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// The configuration's id, in lower case
+    id: String,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct Common {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+type RawObject = BTreeMap<String, Box<RawValue>>;
+
+#[derive(Serialize)]
+struct NewConfiguration {
+    content: RawObject,
+    #[serde(flatten)]
+    fields: Value,
+}
+
+impl ConfigurationArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            ConfigurationCommand::Create {
+                fields,
+                content,
+                dry_run,
+            } => fields.create(&content, dry_run).await,
+            ConfigurationCommand::Update(fields) => fields.update().await,
+            ConfigurationCommand::List(common) => list(&common).await,
+            ConfigurationCommand::Show(Named { id, common }) => {
+                say!(
+                    "{}",
+                    pretty_json(&common.get(&["configurations", &id]).await?)?
+                );
+                Ok(())
+            }
+            ConfigurationCommand::Delete {
+                named,
+                remove_settings,
+            } => {
+                named
+                    .common
+                    .connect()?
+                    .delete_configuration(&named.id, remove_settings)
+                    .await?;
+                named.report("deleted", &json!({"id": named.id}))
+            }
+            ConfigurationCommand::SetModules {
+                device,
+                content,
+                common,
+            } => set_modules(&device, &content, &common).await,
+            ConfigurationCommand::Explain { identity, common } => explain(&identity, &common).await,
+        }
+    }
+}
+
+impl Common {
+    fn connect(&self) -> anyhow::Result<ServiceClient> {
+        Ok(ServiceClient::new(&self.target.resolve()?)?)
+    }
+
+    async fn get(&self, path: &[&str]) -> anyhow::Result<Value> {
+        Ok(self.connect()?.get(path, &[]).await?.json().await?)
+    }
+}
+
+impl Named {
+    fn report(&self, verb: &str, document: &Value) -> anyhow::Result<()> {
+        let paint = Paint::stdout();
+        match self.common.json {
+            true => say!("{}", pretty_json(document)?),
+            false => say!("{} {}", paint.good(verb), paint.name(&self.id)),
+        }
+        Ok(())
+    }
+}
+
+impl Fields {
+    async fn create(&self, content: &str, is_dry_run: bool) -> anyhow::Result<()> {
+        let Named { id, common } = &self.named;
+        let condition = self
+            .condition
+            .as_deref()
+            .unwrap_or_default()
+            .trim_start()
+            .to_ascii_lowercase();
+        let is_for_modules = condition.starts_with("from") && condition.contains("devices.modules");
+        let body = NewConfiguration {
+            content: read_content(&input::json("--content", content)?, is_for_modules)?,
+            fields: self.applied_to(json!({})),
+        };
+        let created = common
+            .connect()?
+            .create_or_preview(&["configurations", id], &body, is_dry_run)
+            .await?;
+        match is_dry_run {
+            true => print_preview(&created, common.json),
+            false => self.named.report("created", &created),
+        }
+    }
+
+    async fn update(&self) -> anyhow::Result<()> {
+        let Named { id, common } = &self.named;
+        let path = ["configurations", id];
+        let mut body = self.applied_to(common.get(&path).await?);
+        body["content"] = Value::Null;
+        let client = common.connect()?;
+        let updated = client
+            .send_json_if(Method::PUT, &path, &body, body["etag"].as_str())
+            .await?;
+        self.named.report("updated", &updated.json().await?)
+    }
+
+    fn applied_to(&self, mut document: Value) -> Value {
+        for (field, value) in [
+            ("targetCondition", json!(self.condition)),
+            ("priority", json!(self.priority)),
+        ] {
+            if !value.is_null() {
+                document[field] = value;
+            }
+        }
+        for (name, value) in &self.label {
+            document["labels"][name] = value.as_str().into();
+        }
+        for (name, query) in &self.metric {
+            document["metrics"]["queries"][name] = query.as_str().into();
+        }
+        document
+    }
+}
+
+/// IoT Hub's `content`, from any of the forms that `--content` takes.
+fn read_content(given: &RawValue, is_for_modules: bool) -> anyhow::Result<RawObject> {
+    let object = serde_json::from_str::<RawObject>(given.get());
+    let object = object.map_err(|_| anyhow::anyhow!("--content must be a JSON object"))?;
+    let is_content = |object: &RawObject| {
+        ["deviceContent", "moduleContent", MODULES_CONTENT]
+            .iter()
+            .any(|kind| object.contains_key(*kind))
+    };
+    let inner = object
+        .get("content")
+        .and_then(|inner| serde_json::from_str(inner.get()).ok());
+    if let Some(content) = [inner.as_ref(), Some(&object)]
+        .into_iter()
+        .flatten()
+        .find(|one| is_content(one))
+    {
+        return Ok(content.clone());
+    }
+    if object.contains_key("$edgeAgent") {
+        return Ok(BTreeMap::from([(
+            MODULES_CONTENT.to_owned(),
+            given.to_owned(),
+        )]));
+    }
+    let paths = match object
+        .keys()
+        .any(|key| key.starts_with("properties.desired"))
+    {
+        true => given.to_owned(),
+        false => RawValue::from_string(format!(r#"{{"properties.desired":{}}}"#, given.get()))?,
+    };
+    let kind = if is_for_modules {
+        "moduleContent"
+    } else {
+        "deviceContent"
+    };
+    Ok(BTreeMap::from([(kind.to_owned(), paths)]))
+}
+
+async fn set_modules(device: &DeviceId, content: &str, common: &Common) -> anyhow::Result<()> {
+    let content = read_content(&input::json("--content", content)?, false)?;
+    ensure!(
+        content.contains_key(MODULES_CONTENT),
+        "--content has no {MODULES_CONTENT}: it must be an IoT Edge deployment manifest"
+    );
+    let path = ["devices", device.as_str(), "applyConfigurationContent"];
+    let client = common.connect()?;
+    client.send_json(Method::POST, &path, &content).await?;
+    let paint = Paint::stdout();
+    match common.json {
+        true => say!("{}", pretty_json(&json!({"deviceId": device.as_str()}))?),
+        false => say!(
+            "{} the modules of {}",
+            paint.good("set"),
+            paint.name(device)
+        ),
+    }
+    Ok(())
+}
+
+async fn list(common: &Common) -> anyhow::Result<()> {
+    let all = common.get(&["configurations"]).await?;
+    if common.json {
+        say!("{}", pretty_json(&all)?);
+        return Ok(());
+    }
+    let mut table = Table::new([
+        "configuration",
+        "priority",
+        "targeted",
+        "applied",
+        "refused",
+        "where",
+    ]);
+    for one in all.as_array().into_iter().flatten() {
+        let counts = &one["systemMetrics"]["results"];
+        let cells = [
+            &one["id"],
+            &one["priority"],
+            &counts["targetedCount"],
+            &counts["appliedCount"],
+            &counts["refusedCount"],
+            &one["targetCondition"],
+        ];
+        table.row(cells.map(value_text));
+    }
+    tell!("{table}");
+    Ok(())
+}
+
+async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()> {
+    let found = common.get(&identity.twin_path(&["configurations"])).await?;
+    if common.json {
+        say!("{}", pretty_json(&found)?);
+        return Ok(());
+    }
+    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let mut table = Table::new(["path", "set by", "priority", "wins over", "note"]);
+    for path in items(&found["paths"]) {
+        let losers = Vec::from_iter(items(&path["overridden"]).iter().map(value_text)).join(", ");
+        let note = if path["isCurrent"] == true {
+            ""
+        } else {
+            "the twin has another value"
+        };
+        table.row([
+            value_text(&path["path"]),
+            value_text(&path["configuration"]),
+            value_text(&path["priority"]),
+            losers,
+            note.to_owned(),
+        ]);
+    }
+    tell!("{table}");
+    for one in items(&found["configurations"]) {
+        let id = value_text(&one["id"]);
+        match (one["status"].as_str(), one["isDeployment"] == true) {
+            (Some("Refused"), _) => say!("the twin has no room for {id}"),
+            (Some("Applied"), true) => say!("the deployment {id} is applied"),
+            (_, true) => say!(
+                "the deployment {id} is not applied: it is neither the highest base nor a layer above it"
+            ),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.trim().to_owned(), value.to_owned()))
+}

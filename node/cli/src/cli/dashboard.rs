@@ -1,0 +1,131 @@
+//! `roost dashboard`
+
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use clap::Args;
+use roost::output::say;
+use roost_http::DashboardConfig;
+use roost_model::ConnectionString;
+use roost_model::text::tidy;
+
+use crate::dev::{LINK_LIFETIME, Manifest, sign_in_link};
+use crate::service::{Target, TargetArgs};
+
+/// How long a node may take to accept a connection before the next one is tried.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+const EXAMPLES: &str = "\
+Examples:
+  roost dashboard                                  for the development cluster
+  roost dashboard --connection-string @owner.key   for another hub, at port 8600 of its host
+  roost dashboard --url https://ops.example.com    for a dashboard behind a proxy or a tunnel
+  xdg-open \"$(roost dashboard)\"
+
+The link holds no key. Whoever opens it within five minutes is signed in with the rights of the
+policy. A node serves the dashboard if its configuration has `listen` under [dashboard].";
+
+/// Print a link that signs in to the dashboard
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct DashboardArgs {
+    /// Address of the dashboard [default: the development cluster's, else https://HOST:8600]
+    #[arg(long, value_name = "URL", env = "ROOST_DASHBOARD", value_parser = origin)]
+    url: Option<String>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl DashboardArgs {
+    pub(super) fn execute(self) -> anyhow::Result<()> {
+        let target = self.target.resolve()?;
+        target.policy()?;
+        let url = match &self.url {
+            Some(url) => url.clone(),
+            None => self.find(&target)?,
+        };
+        let mut keys = vec![target.connection_string];
+        keys.extend(self.development_cluster_key());
+        say!("{}", sign_in_link(&url, &keys, LINK_LIFETIME));
+        Ok(())
+    }
+
+    /// The key that adds the pages about the cluster, unless the user has chosen a credential.
+    fn development_cluster_key(&self) -> Option<ConnectionString> {
+        let given = self.target.connection_string.as_deref();
+        if given.is_some_and(|text| !tidy(text).is_empty()) {
+            return None;
+        }
+        let mut whole = self.target.clone();
+        whole.hub = None;
+        let key = whole.resolve_cluster().ok()?.connection_string;
+        let first_owner = whole.resolve().ok()?.connection_string;
+        (key != first_owner).then_some(key)
+    }
+
+    /// The first of the hub's dashboards that accepts a connection.
+    fn find(&self, target: &Target) -> anyhow::Result<String> {
+        let manifest = Manifest::read(&self.target.data).ok().flatten();
+        let manifest = manifest.filter(|_| target.is_development);
+        let url_at = |host: &String| {
+            let host = without_port(host);
+            let development = manifest.as_ref().and_then(|all| all.dashboard_url(host));
+            development.unwrap_or_else(|| format!("https://{host}:{}", DashboardConfig::USUAL_PORT))
+        };
+        let urls: Vec<String> = target.hosts.iter().map(url_at).collect();
+        let found = urls.iter().find(|url| is_listening(url));
+        found.cloned().with_context(|| {
+            format!(
+                "no dashboard answers at {}: set `listen` under [dashboard] in the node's configuration, or give \
+                 its address with --url",
+                urls.join(", ")
+            )
+        })
+    }
+}
+
+fn without_port(host: &str) -> &str {
+    match host.rsplit_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+        _ => host,
+    }
+}
+
+fn is_listening(url: &str) -> bool {
+    let authority = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let mut addresses = authority.to_socket_addrs().into_iter().flatten();
+    addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok())
+}
+
+/// Scheme, host and port of an address as people copy it from a browser; `https` if it has no scheme.
+fn origin(text: &str) -> anyhow::Result<String> {
+    let text = tidy(text);
+    let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
+    let authority = rest
+        .split('#')
+        .next()
+        .unwrap_or_default()
+        .trim_end_matches('/');
+    let is_host = !authority.is_empty() && !authority.contains(['/', '?', '@', ' ']);
+    if !is_host || !matches!(scheme, "http" | "https") {
+        bail!("must be https://HOST[:PORT] or http://HOST[:PORT], without a path");
+    }
+    Ok(format!("{scheme}://{authority}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::origin;
+
+    #[test]
+    fn an_address_is_taken_as_a_browser_shows_it() {
+        for text in ["h:1", "https://h:1/", " https://h:1/#/devices/a\n"] {
+            assert_eq!(origin(text).unwrap(), "https://h:1");
+        }
+        for text in ["", "ftp://h", "https://h/dashboard"] {
+            assert!(origin(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The file of `roost dev --devices`.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use roost::files;
+use roost::output::{note, one_line, reasons};
+use roost_model::text::{Documents, Found};
+
+use super::owner;
+use crate::dev::{DevError, Manifest};
+use crate::transfer::Import;
+
+/// A file of devices whose syntax is valid. The hub checks ids, keys and twins when it imports them.
+#[derive(Debug)]
+pub(super) struct DeviceFile {
+    path: PathBuf,
+    text: String,
+}
+
+impl DeviceFile {
+    /// Reads the whole file, so that it may lie in the folder that `--fresh` deletes.
+    ///
+    /// # Errors
+    /// The file cannot be read, or has a syntax error.
+    pub(super) fn read(path: &Path) -> Result<Self, DevError> {
+        let text = files::read(path).map_err(|error| DevError::Devices(error.to_string()))?;
+        check_syntax(&text).map_err(|error| invalid(path, &error))?;
+        let path = path.to_owned();
+        Ok(Self { path, text })
+    }
+
+    /// Imports the devices as the hub's owner.
+    ///
+    /// # Errors
+    /// The hub refuses a line, or cannot be reached.
+    pub(super) async fn import(self, manifest: &Manifest) -> Result<(), DevError> {
+        let imported = import(&self.path, self.text, manifest).await;
+        imported.map_err(|error| invalid(&self.path, &error))
+    }
+}
+
+fn invalid(path: &Path, error: &anyhow::Error) -> DevError {
+    let file = files::shown(path, "input");
+    DevError::Devices(format!("{file}: {}", reasons(error)))
+}
+
+fn check_syntax(text: &str) -> anyhow::Result<()> {
+    let mut documents = Documents::default();
+    documents.push(text);
+    documents.end();
+    while let Some(found) = documents.next_found()? {
+        if let Found::Fault(fault) = found {
+            return Err(fault.into());
+        }
+    }
+    Ok(())
+}
+
+async fn import(path: &Path, text: String, manifest: &Manifest) -> anyhow::Result<()> {
+    let client = owner::client(manifest)?;
+    // The error below has the causes, and the file's folder may be read-only.
+    let import = Import::of_lines(client, text.into_bytes(), path, Path::new("/dev/null"))?;
+    let imported = import.run().await?;
+    let (failed, all) = (imported.failed + imported.unlisted, imported.all);
+    ensure!(
+        failed == 0,
+        "the hub refused {failed} of {all}{}",
+        imported.causes
+    );
+    if !imported.passed_over.is_empty() {
+        let parts = imported.passed_over.join(" and ");
+        note!("--devices: skipped the file's {}\n", one_line(&parts));
+    }
+    note!(
+        "identities imported: {all}, with generated keys: {}\n",
+        imported.new_keys
+    );
+    Ok(())
+}

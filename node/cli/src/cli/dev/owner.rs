@@ -1,0 +1,33 @@
+//! The requests that `roost dev` makes as the owner of its hub.
+
+use reqwest::Method;
+use roost::output::reasons;
+use serde_json::json;
+
+use crate::dev::{DevError, Manifest};
+use crate::service::{ServiceClient, Target};
+
+pub(super) fn client(manifest: &Manifest) -> anyhow::Result<ServiceClient> {
+    let addresses = manifest.nodes.iter().map(|node| node.address.to_string());
+    Ok(ServiceClient::new(&Target {
+        connection_string: manifest.connection_strings.iothubowner.parse()?,
+        ca: Some(manifest.ca.clone()),
+        hosts: addresses.collect(),
+        is_development: true,
+    })?)
+}
+
+/// Turns on the hub's setting `mqtt.plaintext`, without which it refuses the devices of a plaintext listener.
+pub(super) async fn allow_plaintext(manifest: &Manifest) -> Result<(), DevError> {
+    let change = async {
+        let setting = json!({"mqtt": {"plaintext": true}});
+        let client = client(manifest)?;
+        client
+            .send_json(Method::PATCH, &["admin", "hub"], &setting)
+            .await?;
+        anyhow::Ok(())
+    };
+    change
+        .await
+        .map_err(|error| DevError::Plaintext(reasons(&error)))
+}

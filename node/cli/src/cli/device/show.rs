@@ -1,0 +1,116 @@
+//! `roost device show`
+
+mod connection;
+
+use anyhow::Context as _;
+use clap::Args;
+use roost::output::{Paint, one_line, pretty_json, say, tell};
+use roost_admin::MqttLogin;
+use roost_admin::monitor::Connection;
+use roost_model::Identity;
+
+use crate::cli::identity::IdentityArgs;
+use crate::service::{KeyKind, Received, ServiceClient, TargetArgs};
+use connection::{connection_line, ending_line, history_table, trouble_line};
+
+/// Show a device or module, with its recent errors and its last connections
+#[derive(Debug, Args)]
+pub(super) struct ShowArgs {
+    #[command(flatten)]
+    identity: IdentityArgs,
+
+    /// Print the whole identity as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ShowArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let identity = self.identity.identity();
+        let mut device = client.identity(&identity).await?;
+        let connection = client.connection(&identity).await?;
+        let login = mqtt_login(&client, &identity).await?;
+        if self.json {
+            if let Some(document) = device.document.as_object_mut() {
+                document.insert("connection".to_owned(), connection);
+                if let Some(login) = login {
+                    document.insert("mqtt".to_owned(), serde_json::to_value(login)?);
+                }
+            }
+            say!("{}", pretty_json(&device.document)?);
+            return Ok(());
+        }
+        let connection: Connection = serde_json::from_value(connection)
+            .context("the hub's answer cannot be understood; try --json")?;
+        let connected = connection_line(&connection);
+        let ended = ending_line(&connection);
+        let troubles = Vec::from_iter(connection.trouble.iter().map(trouble_line));
+        let profile = login.as_ref().and_then(|login| login.profile.as_deref());
+        let paint = Paint::stdout();
+        say!("{}", paint.strong(&identity));
+        let mut lines = vec![
+            ("status", device.text("status")),
+            ("reason", device.text("statusReason")),
+            ("connection", connected.as_str()),
+        ];
+        lines.extend(troubles.iter().map(|line| ("trouble", line.as_str())));
+        lines.extend([
+            ("last ended", ended.as_str()),
+            ("last activity", device.text("lastActivityTime")),
+            ("authentication", device.authentication()),
+            ("profile", profile.unwrap_or_default()),
+            ("MQTT password", login.as_deref().map_or("", passwords)),
+            ("generation", device.text("generationId")),
+            ("etag", device.text("etag")),
+        ]);
+        for (label, text) in lines {
+            if !text.is_empty() {
+                say!("  {label:<16}{}", one_line(text));
+            }
+        }
+        for (label, kind) in [
+            ("primary", KeyKind::Primary),
+            ("secondary", KeyKind::Secondary),
+        ] {
+            if let Some(own) = device.connection_string(client.host(), &identity, kind)? {
+                say!("  {label:<16}{own}");
+            }
+        }
+        if !connection.history.is_empty() {
+            tell!("\n{}", history_table(&connection.history).indented(2));
+        }
+        Ok(())
+    }
+}
+
+/// None for a module, for a device without a profile or password, and at a node of an earlier release.
+async fn mqtt_login(
+    client: &ServiceClient,
+    identity: &Identity,
+) -> anyhow::Result<Option<Received<MqttLogin>>> {
+    if identity.module.is_some() {
+        return Ok(None);
+    }
+    let login: Received<MqttLogin> = match client
+        .get(&["devices", identity.device.as_str(), "mqtt"], &[])
+        .await
+    {
+        Err(error) if error.is_not_found() => return Ok(None),
+        answer => answer?.json().await?,
+    };
+    let is_set = login.profile.is_some() || login.primary_password || login.secondary_password;
+    Ok(is_set.then_some(login))
+}
+
+fn passwords(login: &MqttLogin) -> &'static str {
+    match (login.primary_password, login.secondary_password) {
+        (true, true) => "primary and secondary",
+        (true, false) => "primary",
+        (false, true) => "secondary",
+        (false, false) => "none",
+    }
+}

@@ -1,0 +1,266 @@
+//! `roost endpoint …`
+
+mod dead_letters;
+mod health;
+mod members;
+
+use clap::{Args, Subcommand, ValueEnum};
+use roost::output::{Paint, say};
+use roost_admin::Endpoint;
+use serde_json::{Value, json};
+
+use crate::service::{ServiceClient, TargetArgs, endpoint_named, remove_endpoint};
+use members::Members;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost endpoint create http alarms --url https://example.com/hook --signing-key @hook.key
+  roost endpoint create postgresql db --url postgresql://roost@db/iot --password @pw --table events
+  roost endpoint create kafka stream --url kafka://broker:9092 --topic telemetry
+  roost endpoint create objects own --url hub://archive
+  roost endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 60
+  roost endpoint list                           health, and how much waits
+  roost endpoint show db                        its last error and its latest dead letters
+  roost endpoint update db --password @pw
+  roost endpoint skip db --event 2-1041         dead-letter a message that holds the others up
+  roost endpoint dead-letters db
+  roost endpoint resend db                      all of its dead letters, once the cause is mended
+  roost endpoint pause db
+  roost endpoint resume --all
+  roost endpoint replay db --from 2026-05-01T10:00:00Z
+
+An endpoint gets messages once a route names it: see `roost route`. A secret is given as it is,
+as @FILE, or as - for standard input; the hub never shows it again.";
+
+/// Manage the systems that routes send to, and see their health
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct EndpointArgs {
+    #[command(subcommand)]
+    command: EndpointCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum EndpointCommand {
+    List(health::ListArgs),
+    Show(health::ShowArgs),
+    /// Create an endpoint
+    Create {
+        #[arg(value_enum)]
+        kind: Kind,
+        #[command(flatten)]
+        endpoint: Named,
+        #[command(flatten)]
+        members: Box<Members>,
+    },
+    /// Change an endpoint; what waits for it goes by the new settings
+    Update {
+        #[command(flatten)]
+        endpoint: Named,
+        /// Fields of its document to remove, such as token
+        #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
+        remove: Vec<String>,
+        #[command(flatten)]
+        members: Box<Members>,
+    },
+    /// Delete an endpoint; what waits for it is not sent
+    Delete {
+        #[command(flatten)]
+        endpoint: Named,
+        /// Also take it out of routes and enrichments
+        #[arg(long)]
+        force: bool,
+    },
+    /// Stop sending; messages wait for as long as retention keeps them
+    Pause(OneOrAll),
+    /// Resume sending where it was paused
+    Resume(OneOrAll),
+    Skip(dead_letters::SkipArgs),
+    DeadLetters(dead_letters::ListArgs),
+    Resend(dead_letters::ResendArgs),
+    /// Send again from a time on, or skip to it
+    Replay {
+        #[command(flatten)]
+        endpoint: Named,
+        /// `earliest`, or a time such as 2026-05-01T10:00:00Z
+        #[arg(long, value_name = "TIME")]
+        from: String,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// The endpoint: letters, digits, `-`, `.` and `_`
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Args)]
+struct OneOrAll {
+    /// The endpoint
+    #[arg(required_unless_present = "all")]
+    name: Option<String>,
+    /// Every endpoint of the hub
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Kind {
+    /// A webhook that takes CloudEvents
+    #[value(alias = "webhook")]
+    Http,
+    /// Kafka, Redpanda, or Event Hubs by the Kafka protocol
+    Kafka,
+    /// Files in S3, Google Cloud Storage or a shared folder
+    Objects,
+    /// Files in Azure Blob Storage
+    StorageContainer,
+    /// PostgreSQL or TimescaleDB
+    #[value(alias = "postgres")]
+    Postgresql,
+    /// An MQTT broker
+    Mqtt,
+    /// RabbitMQ 4, Artemis or another broker of AMQP 1.0
+    Amqp,
+    /// Azure Event Hubs
+    Eventhub,
+    /// A queue of Azure Service Bus
+    ServicebusQueue,
+    /// A topic of Azure Service Bus
+    ServicebusTopic,
+    /// InfluxDB's line protocol
+    Influxdb,
+    /// NATS JetStream
+    Nats,
+}
+
+impl Kind {
+    /// The name of its list in the routing document.
+    fn list(self) -> &'static str {
+        match self {
+            Self::Http => "http",
+            Self::Kafka => "kafka",
+            Self::Objects => "objects",
+            Self::StorageContainer => "storageContainers",
+            Self::Postgresql => "postgresql",
+            Self::Mqtt => "mqtt",
+            Self::Amqp => "amqp",
+            Self::Eventhub => "eventHubs",
+            Self::ServicebusQueue => "serviceBusQueues",
+            Self::ServicebusTopic => "serviceBusTopics",
+            Self::Influxdb => "influxdb",
+            Self::Nats => "nats",
+        }
+    }
+}
+
+impl EndpointArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let (done, endpoint) = match self.command {
+            EndpointCommand::List(args) => return args.execute().await,
+            EndpointCommand::Show(args) => return args.execute().await,
+            EndpointCommand::Skip(args) => return args.execute().await,
+            EndpointCommand::DeadLetters(args) => return args.execute().await,
+            EndpointCommand::Resend(args) => return args.execute().await,
+            EndpointCommand::Pause(chosen) => return chosen.set_paused(true).await,
+            EndpointCommand::Resume(chosen) => return chosen.set_paused(false).await,
+            EndpointCommand::Create {
+                kind,
+                endpoint,
+                members,
+            } => {
+                let new = Endpoint {
+                    name: endpoint.name.clone(),
+                    settings: members.read()?.into_iter().collect(),
+                };
+                let client = endpoint.client()?;
+                client
+                    .change_routing(|all| {
+                        let list = all.endpoints.entry(kind.list().to_owned());
+                        list.or_default().push(new.clone());
+                        Ok(())
+                    })
+                    .await?;
+                ("created", endpoint)
+            }
+            EndpointCommand::Update {
+                endpoint,
+                remove,
+                members,
+            } => {
+                let mut changes = members.read()?;
+                changes.extend(remove.into_iter().map(|member| (member, Value::Null)));
+                anyhow::ensure!(
+                    !changes.is_empty(),
+                    "give something to change; --help lists it"
+                );
+                endpoint.set(&Value::Object(changes)).await?;
+                ("updated", endpoint)
+            }
+            EndpointCommand::Delete { endpoint, force } => {
+                endpoint
+                    .client()?
+                    .change_routing(|all| remove_endpoint(all, &endpoint.name, force))
+                    .await?;
+                ("deleted", endpoint)
+            }
+            EndpointCommand::Replay { endpoint, from } => {
+                // Only a new value counts, and this one may be there from the last time.
+                endpoint.set(&json!({"startAt": null})).await?;
+                endpoint.set(&json!({"startAt": from})).await?;
+                ("replaying", endpoint)
+            }
+        };
+        say!("{} {}", Paint::stdout().good(done), endpoint.name);
+        Ok(())
+    }
+}
+
+impl OneOrAll {
+    async fn set_paused(self, is_paused: bool) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let changed = client.change_routing(|all| {
+            let chosen = match &self.name {
+                Some(name) => vec![endpoint_named(all, name)?],
+                None => all.endpoints.values_mut().flatten().collect(),
+            };
+            for endpoint in chosen {
+                endpoint
+                    .settings
+                    .insert("isPaused".to_owned(), json!(is_paused.then_some(true)));
+            }
+            Ok(())
+        });
+        changed.await?;
+        let done = if is_paused { "paused" } else { "resumed" };
+        say!(
+            "{} {}",
+            Paint::stdout().good(done),
+            self.name.as_deref().unwrap_or("all endpoints")
+        );
+        Ok(())
+    }
+}
+
+impl Named {
+    fn client(&self) -> anyhow::Result<ServiceClient> {
+        Ok(ServiceClient::new(&self.target.resolve()?)?)
+    }
+
+    /// Replaces fields of the endpoint; null removes one.
+    async fn set(&self, changes: &Value) -> anyhow::Result<()> {
+        let client = self.client()?;
+        let changed = client.change_routing(|all| {
+            let endpoint = endpoint_named(all, &self.name)?;
+            for (member, value) in changes.as_object().into_iter().flatten() {
+                endpoint.settings.insert(member.clone(), value.clone());
+            }
+            Ok(())
+        });
+        changed.await
+    }
+}

@@ -1,0 +1,106 @@
+//! `roost endpoint skip`, `dead-letters` and `resend`
+
+use clap::Args;
+use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost_admin::EndpointDeadLetters;
+
+use crate::service::{Received, ServiceClient, TargetArgs};
+
+/// Dead-letter one event that waits for an endpoint, so that those after it go on
+#[derive(Debug, Args)]
+pub(super) struct SkipArgs {
+    /// The endpoint
+    name: String,
+    /// Partition and sequence number, as in 2-1041; `roost endpoint show` names the next one of each partition
+    #[arg(long, value_name = "ID")]
+    event: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// List all dead letters of an endpoint whose events retention still keeps
+#[derive(Debug, Args)]
+pub(super) struct ListArgs {
+    /// The endpoint
+    name: String,
+    /// Print them as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Send an endpoint's dead letters again; each leaves the list when it is taken
+#[derive(Debug, Args)]
+pub(super) struct ResendArgs {
+    /// The endpoint
+    name: String,
+    /// Only this one, as in 2-1041 [default: all]
+    #[arg(long, value_name = "ID")]
+    event: Option<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl SkipArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        client
+            .post_to_endpoint(&self.name, &["skip"], Some(&self.event))
+            .await?;
+        say!(
+            "{} {} for {}",
+            Paint::stdout().good("skipped"),
+            self.event,
+            self.name
+        );
+        Ok(())
+    }
+}
+
+impl ListArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let path = ["admin", "routing", "endpoints", &self.name, "deadLetters"];
+        let (mut pages, mut next) = (Vec::new(), Some("0-0".to_owned()));
+        while let Some(from) = next {
+            let page: Received<EndpointDeadLetters> =
+                client.get(&path, &[("from", &from)]).await?.json().await?;
+            next = page.next.clone();
+            pages.push(page);
+        }
+        if self.json {
+            let all = Vec::from_iter(pages.iter().flat_map(Received::items));
+            say!("{}", pretty_json(&all)?);
+            return Ok(());
+        }
+        let mut table = Table::new(["event", "at", "reason"]);
+        for letter in pages.iter().flat_map(|page| page.value.clone()) {
+            table.row([letter.event, letter.time, letter.reason]);
+        }
+        tell!("{table}");
+        Ok(())
+    }
+}
+
+impl ResendArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        client
+            .post_to_endpoint(
+                &self.name,
+                &["deadLetters", "resend"],
+                self.event.as_deref(),
+            )
+            .await?;
+        let (which, name) = (
+            self.event.as_deref().unwrap_or("all dead letters"),
+            &self.name,
+        );
+        say!(
+            "{} {which}; `roost endpoint dead-letters {name}` shows what is left",
+            Paint::stdout().good("resending")
+        );
+        Ok(())
+    }
+}

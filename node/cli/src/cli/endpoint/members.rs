@@ -1,0 +1,165 @@
+//! The options of `roost endpoint create` and `update`. The hub says which of them a kind takes.
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use clap::Args;
+use roost::files;
+use serde_json::{Map, Value, json};
+
+#[derive(Debug, Args)]
+pub(super) struct Members {
+    /// Its address; docs/guides/endpoints.md has the form for each kind
+    #[arg(long, help_heading = "Where")]
+    url: Option<String>,
+    /// Of Azure Storage, Event Hubs or Service Bus; a secret
+    #[arg(long, value_name = "STRING", help_heading = "Where")]
+    endpoint_connection_string: Option<String>,
+    /// The event hub, queue or topic, if the connection string has none
+    #[arg(long, value_name = "NAME", help_heading = "Where")]
+    entity_path: Option<String>,
+    /// The container in Azure Storage
+    #[arg(long, value_name = "NAME", help_heading = "Where")]
+    container_name: Option<String>,
+    /// Of Kafka; or of MQTT, where it may have {deviceId}, {moduleId} and {source}
+    #[arg(long, help_heading = "Where")]
+    topic: Option<String>,
+    /// Of NATS, with the same placeholders
+    #[arg(long, help_heading = "Where")]
+    subject: Option<String>,
+    /// The target of the AMQP link, such as /queues/alarms
+    #[arg(long, help_heading = "Where")]
+    address: Option<String>,
+    /// In PostgreSQL; it must exist
+    #[arg(long, help_heading = "Where")]
+    table: Option<String>,
+    /// In InfluxDB [default: telemetry]
+    #[arg(long, help_heading = "Where")]
+    measurement: Option<String>,
+    /// Of a store other than Amazon's or Google's, such as https://minio:9000
+    #[arg(long, value_name = "URL", help_heading = "Where")]
+    service_url: Option<String>,
+    /// Of S3 [default: us-east-1]
+    #[arg(long, help_heading = "Where")]
+    region: Option<String>,
+
+    /// For S3, the id of the access key
+    #[arg(long, value_name = "NAME", help_heading = "Signing in")]
+    username: Option<String>,
+    /// For S3, the secret of the access key
+    #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
+    password: Option<String>,
+    /// Kafka's PLAIN (the default), SCRAM-SHA-256 or SCRAM-SHA-512
+    #[arg(long, help_heading = "Signing in")]
+    mechanism: Option<String>,
+    /// For a webhook, InfluxDB or NATS
+    #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
+    token: Option<String>,
+    /// A .creds file of NATS, or the JSON key of a Google service account
+    #[arg(long, value_name = "FILE", help_heading = "Signing in")]
+    credentials: Option<PathBuf>,
+    /// Signs a webhook's requests as Standard Webhooks does
+    #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
+    signing_key: Option<String>,
+    /// A further header for a webhook; together they replace those that it had
+    #[arg(long, value_name = "NAME:SECRET", help_heading = "Signing in")]
+    header: Vec<String>,
+    /// The CA of its server [default: those of the nodes' machines]
+    #[arg(long, value_name = "FILE", help_heading = "Signing in")]
+    ca_certificate: Option<PathBuf>,
+    /// The certificate that the hub presents
+    #[arg(long, value_name = "FILE", help_heading = "Signing in")]
+    client_certificate: Option<PathBuf>,
+    /// Its key
+    #[arg(long, value_name = "FILE", help_heading = "Signing in")]
+    client_key: Option<PathBuf>,
+
+    /// Of files: Avro (the default), AvroDeflate or JSON. For MQTT, JSON sends records with properties
+    #[arg(long, help_heading = "Sending")]
+    encoding: Option<String>,
+    /// [default: {iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}]
+    #[arg(long, value_name = "FORMAT", help_heading = "Sending")]
+    file_name_format: Option<String>,
+    /// The span of a file, 1 to 720 [default: 300]
+    #[arg(long, value_name = "SECONDS", help_heading = "Sending")]
+    batch_frequency: Option<u32>,
+    /// The size at which a file ends, 1 to 500 [default: 300]
+    #[arg(long, value_name = "MIB", help_heading = "Sending")]
+    chunk_size: Option<u32>,
+    /// Events in one request to a webhook [default: 1]
+    #[arg(long, value_name = "COUNT", help_heading = "Sending")]
+    max_batch_size: Option<u32>,
+    /// Larger messages are dead-lettered
+    #[arg(long, value_name = "BYTES", help_heading = "Sending")]
+    max_message_size: Option<u32>,
+    /// `earliest`, or a time [default: when its first route is made]
+    #[arg(long, value_name = "TIME", help_heading = "Sending")]
+    start_at: Option<String>,
+}
+
+impl Members {
+    /// The fields that were given, with the content of files.
+    pub(super) fn read(&self) -> anyhow::Result<Map<String, Value>> {
+        let secret = |given: &Option<String>| given.as_deref().map(read_secret).transpose();
+        let file = |path: &Option<PathBuf>| path.as_deref().map(files::read).transpose();
+        let headers = self.header.iter().map(|header| {
+            let (name, value) = header
+                .split_once(':')
+                .context("--header takes NAME:VALUE")?;
+            Ok((name.trim().to_owned(), json!(read_secret(value.trim())?)))
+        });
+        let headers = headers.collect::<anyhow::Result<Map<_, _>>>()?;
+        let all = [
+            ("url", json!(self.url)),
+            (
+                "connectionString",
+                json!(secret(&self.endpoint_connection_string)?),
+            ),
+            ("entityPath", json!(self.entity_path)),
+            ("containerName", json!(self.container_name)),
+            ("topic", json!(self.topic)),
+            ("subject", json!(self.subject)),
+            ("address", json!(self.address)),
+            ("table", json!(self.table)),
+            ("measurement", json!(self.measurement)),
+            ("serviceUrl", json!(self.service_url)),
+            ("region", json!(self.region)),
+            ("username", json!(self.username)),
+            ("password", json!(secret(&self.password)?)),
+            ("mechanism", json!(self.mechanism)),
+            ("token", json!(secret(&self.token)?)),
+            ("credentials", json!(file(&self.credentials)?)),
+            ("signingKey", json!(secret(&self.signing_key)?)),
+            ("headers", json!((!headers.is_empty()).then_some(headers))),
+            ("caCertificate", json!(file(&self.ca_certificate)?)),
+            ("clientCertificate", json!(file(&self.client_certificate)?)),
+            ("clientKey", json!(file(&self.client_key)?)),
+            ("encoding", json!(self.encoding)),
+            ("fileNameFormat", json!(self.file_name_format)),
+            ("batchFrequencyInSeconds", json!(self.batch_frequency)),
+            (
+                "maxChunkSizeInBytes",
+                json!(self.chunk_size.map(|size| u64::from(size) << 20)),
+            ),
+            ("maxBatchSize", json!(self.max_batch_size)),
+            ("maxMessageSizeInBytes", json!(self.max_message_size)),
+            ("startAt", json!(self.start_at)),
+        ];
+        let given = all.into_iter().filter(|(_, value)| !value.is_null());
+        Ok(given
+            .map(|(member, value)| (member.to_owned(), value))
+            .collect())
+    }
+}
+
+/// Any text can be a password, so only `@FILE` and `-` name a file. Its last line break is not part of the secret.
+fn read_secret(given: &str) -> anyhow::Result<String> {
+    let Some(file) = given.strip_prefix('@').or((given == "-").then_some(given)) else {
+        return Ok(given.to_owned());
+    };
+    let text = files::read(file.as_ref()).ok();
+    let text = text.context(
+        "cannot read the file named after @; put a secret that begins with @ into a file",
+    )?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}

@@ -1,0 +1,90 @@
+//! `roost enrichment …`
+
+use clap::{Args, Subcommand};
+use roost::output::{Paint, Table, say, tell};
+use roost_admin::Routing;
+
+use crate::service::{ServiceClient, TargetArgs, position_of};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost enrichment create site '$twin.tags.site' --endpoints archive,alarms
+  roost enrichment create hub '$iothubname' --endpoints archive
+  roost enrichment update site '$twin.tags.hall' --endpoints archive
+  roost enrichment list
+  roost enrichment delete site";
+
+/// Add properties to routed messages, from the sender's twin or as fixed text
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct EnrichmentArgs {
+    #[command(subcommand)]
+    command: EnrichmentCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum EnrichmentCommand {
+    /// List the enrichments
+    List(TargetArgs),
+    /// Create an enrichment
+    Create(Enrichment),
+    /// Replace an enrichment
+    Update(Enrichment),
+    /// Delete an enrichment
+    Delete {
+        /// Its key
+        key: String,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Enrichment {
+    /// The name of the property
+    key: String,
+    /// `$iothubname`, a path such as `$twin.tags.site`, or any text
+    value: String,
+    /// The endpoints whose messages get it, with commas between
+    #[arg(long, required = true, value_name = "NAMES", value_delimiter = ',')]
+    endpoints: Vec<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl EnrichmentArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let (done, key, target, new) = match &self.command {
+            EnrichmentCommand::List(target) => return list(target).await,
+            EnrichmentCommand::Create(new) => ("created", &new.key, &new.target, Some(new)),
+            EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target, Some(new)),
+            EnrichmentCommand::Delete { key, target } => ("deleted", key, target, None),
+        };
+        let change = |all: &mut Routing| {
+            if !matches!(self.command, EnrichmentCommand::Create(_)) {
+                let keys = all.enrichments.iter().map(|one| &one.key);
+                let position = position_of("enrichment", keys, key)?;
+                all.enrichments.remove(position);
+            }
+            all.enrichments.extend(new.map(|new| {
+                roost_admin::Enrichment::new(key.clone(), new.value.clone(), new.endpoints.clone())
+            }));
+            Ok(())
+        };
+        ServiceClient::new(&target.resolve()?)?
+            .change_routing(change)
+            .await?;
+        say!("{} {key}", Paint::stdout().good(done));
+        Ok(())
+    }
+}
+
+async fn list(target: &TargetArgs) -> anyhow::Result<()> {
+    let routing = ServiceClient::new(&target.resolve()?)?.routing().await?;
+    let mut table = Table::new(["key", "value", "endpoints"]);
+    for one in routing.enrichments {
+        table.row([one.key, one.value, one.endpoint_names.join(", ")]);
+    }
+    tell!("{table}");
+    Ok(())
+}

@@ -1,0 +1,290 @@
+//! `roost enrollment …`
+
+mod create;
+
+use std::path::PathBuf;
+
+use anyhow::{Context as _, bail, ensure};
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::files;
+use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost_admin::provisioning::{Attestation, Enrollment};
+use roost_model::SymmetricKey;
+use roost_model::text::tidy;
+use serde_json::json;
+
+use super::provisioning::Common;
+use crate::service::{ServiceClient, enrollments_path};
+use crate::transfer::{export_enrollments, import_enrollments};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost enrollment create pump-7                          one device, with new keys
+  roost enrollment create pump-8 --certificate pump-8.pem
+  roost enrollment create line-1 --group --twin '{\"tags\":{\"line\":1}}'
+  roost enrollment derive-key line-1 pump-9               the key that the factory puts on pump-9
+  roost enrollment create line-2 --group --ca factory     all devices with a certificate of this CA
+  roost enrollment disable line-1                         no device of it registers; connected ones stay
+  roost enrollment export enrollments.jsonl
+  roost enrollment import enrollments.jsonl";
+
+/// Say which devices may register themselves, one by one or in groups
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct EnrollmentArgs {
+    #[command(subcommand)]
+    command: EnrollmentCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum EnrollmentCommand {
+    Create(Box<create::CreateArgs>),
+    /// List groups and individual enrollments
+    List {
+        /// Only groups
+        #[arg(long)]
+        group: bool,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show an enrollment as JSON
+    Show {
+        #[command(flatten)]
+        named: Named,
+        /// With its keys or certificates
+        #[arg(long)]
+        keys: bool,
+    },
+    /// Let the devices of an enrollment register again
+    Enable(Named),
+    /// Refuse the registrations of an enrollment; devices that are assigned still connect
+    Disable(Named),
+    /// Delete an enrollment; its devices and their registrations stay
+    Delete(Named),
+    /// Create or replace enrollments and groups from a file
+    Import {
+        /// JSON documents as the service API has them, one a line or in a list; `-` is standard input
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Write all groups and enrollments with their keys, one JSON document a line
+    Export {
+        /// The file, which only its owner can read; `-` is standard output
+        #[arg(value_name = "FILE", default_value = "-")]
+        file: PathBuf,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Print the key of a device in a group
+    DeriveKey {
+        /// A group with keys
+        group: String,
+        /// The registration id, in the case in which the device writes it
+        id: String,
+        /// Derive from the group's secondary key
+        #[arg(long)]
+        secondary: bool,
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// The registration id, or the group's id
+    id: String,
+    /// The group of this id, even if an individual enrollment has it too
+    #[arg(long)]
+    group: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl EnrollmentArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            EnrollmentCommand::Create(args) => args.execute().await,
+            EnrollmentCommand::List { group, common } => list(group, &common).await,
+            EnrollmentCommand::Show { named, keys } => named.show(keys).await,
+            EnrollmentCommand::Enable(named) => named.set_status("enabled").await,
+            EnrollmentCommand::Disable(named) => named.set_status("disabled").await,
+            EnrollmentCommand::Delete(named) => {
+                let (client, path, enrollment) = named.find().await?;
+                client.delete(&[path, &named.id]).await?;
+                named.common.report("deleted", &named.id, &enrollment)
+            }
+            EnrollmentCommand::Import { file, common } => {
+                let (imported, failed) = import_enrollments(&common.connect()?, &file).await?;
+                let counts = json!({"imported": imported, "failed": failed});
+                common.report("imported", &format!("{imported} enrollments"), &counts)?;
+                ensure!(failed == 0, "{failed} enrollments were not imported");
+                Ok(())
+            }
+            EnrollmentCommand::Export { file, common } => {
+                let count = export_enrollments(&common.connect()?, &file).await?;
+                // The enrollments may be on standard output.
+                let (done, file) = (
+                    Paint::stderr().good("exported"),
+                    files::shown(&file, "output"),
+                );
+                eprintln!("{done} {count} enrollments to {file}");
+                Ok(())
+            }
+            EnrollmentCommand::DeriveKey {
+                group,
+                id,
+                secondary,
+                common,
+            } => derive_key(&group, tidy(&id), secondary, &common).await,
+        }
+    }
+}
+
+impl Named {
+    /// The individual enrollment of this id, or else the group, with the first segment of its path.
+    async fn find(&self) -> anyhow::Result<(ServiceClient, &'static str, Enrollment)> {
+        let client = self.common.connect()?;
+        let kinds: &[bool] = if self.group { &[true] } else { &[false, true] };
+        for is_group in kinds {
+            let path = enrollments_path(*is_group);
+            match client.get(&[path, &self.id], &[]).await {
+                Ok(answer) => return Ok((client, path, answer.json().await?)),
+                Err(error) if error.is(roost_model::ErrorCode::EnrollmentNotFound) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        let what = if self.group {
+            "enrollment group"
+        } else {
+            "enrollment or group"
+        };
+        bail!("there is no {what} {:?}", self.id)
+    }
+
+    async fn show(&self, with_keys: bool) -> anyhow::Result<()> {
+        let (client, path, mut enrollment) = self.find().await?;
+        if with_keys {
+            enrollment.attestation = Some(attestation(&client, path, &self.id).await?);
+        }
+        say!("{}", pretty_json(&enrollment)?);
+        Ok(())
+    }
+
+    async fn set_status(&self, status: &str) -> anyhow::Result<()> {
+        let (client, path, mut enrollment) = self.find().await?;
+        enrollment.provisioning_status = Some(status.to_owned());
+        // Absent, it is kept.
+        enrollment.attestation = None;
+        let etag = enrollment.etag.as_deref();
+        client
+            .send_json_if(Method::PUT, &[path, &self.id], &enrollment, etag)
+            .await?;
+        self.common.report(
+            status,
+            &self.id,
+            &json!({"id": self.id, "provisioningStatus": status}),
+        )
+    }
+}
+
+async fn attestation(client: &ServiceClient, path: &str, id: &str) -> anyhow::Result<Attestation> {
+    let answer = client
+        .send_bytes(
+            Method::POST,
+            &[path, id, "attestationmechanism"],
+            Vec::new(),
+        )
+        .await?;
+    Ok(answer.json().await?)
+}
+
+async fn derive_key(
+    group: &str,
+    id: &str,
+    is_secondary: bool,
+    common: &Common,
+) -> anyhow::Result<()> {
+    roost_provisioning::check_registration_id(id)?;
+    let keys = attestation(&common.connect()?, enrollments_path(true), group)
+        .await?
+        .symmetric_key;
+    let key = keys.and_then(|keys| {
+        if is_secondary {
+            keys.secondary_key
+        } else {
+            keys.primary_key
+        }
+    });
+    let key = key.with_context(|| {
+        format!("the group {group:?} has certificates: only a group with keys derives keys")
+    })?;
+    let key = roost_provisioning::derive_key(&SymmetricKey::from_base64(&key)?, id).to_base64();
+    match common.json {
+        true => say!(
+            "{}",
+            pretty_json(&json!({"registrationId": id, "key": key}))?
+        ),
+        false => say!("{key}"),
+    }
+    Ok(())
+}
+
+async fn list(only_groups: bool, common: &Common) -> anyhow::Result<()> {
+    let client = common.connect()?;
+    let mut all = Vec::new();
+    for is_group in [true, false]
+        .into_iter()
+        .filter(|is_group| *is_group || !only_groups)
+    {
+        let mut continuation = None::<String>;
+        loop {
+            let (page, next) = client
+                .enrollment_page(is_group, false, continuation.as_deref())
+                .await?;
+            all.extend(page);
+            continuation = next;
+            if continuation.is_none() {
+                break;
+            }
+        }
+    }
+    all.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
+    if common.json {
+        say!("{}", pretty_json(&all)?);
+        return Ok(());
+    }
+    let mut table = Table::new([
+        "enrollment",
+        "kind",
+        "attestation",
+        "status",
+        "allocation",
+        "registration",
+    ]);
+    for one in all {
+        let kind = if one.enrollment_group_id.is_some() {
+            "group"
+        } else {
+            "individual"
+        };
+        table.row([
+            one.enrollment_group_id
+                .or(one.registration_id)
+                .unwrap_or_default(),
+            kind.to_owned(),
+            one.attestation
+                .and_then(|attestation| attestation.kind)
+                .unwrap_or_default(),
+            one.provisioning_status.unwrap_or_default(),
+            one.allocation_policy.unwrap_or_default(),
+            one.registration_state
+                .map(|state| state.status)
+                .unwrap_or_default(),
+        ]);
+    }
+    tell!("{table}");
+    Ok(())
+}

@@ -1,0 +1,301 @@
+//! `roost events`
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use clap::{Args, ValueEnum};
+use roost::clock;
+use roost::output::{Paint, json, one_line, say};
+use roost_admin::monitor::{Operation, StreamPosition};
+use roost_model::{DeviceId, Timestamp, duration};
+use serde::Deserialize;
+
+use crate::cli::input::device_id;
+use crate::service::{Follower, Received, ServiceClient, ServiceError, TargetArgs};
+
+const PATH: &[&str] = &["admin", "events"];
+
+const EXAMPLES: &str = "\
+Examples:
+  roost events                                  the last 50 operations of all nodes
+  roost events --device lamp-7 --follow         one device's, then what happens next
+  roost events --level error --since 10m        what the hub has refused lately
+  roost events --category Administrative --since 30d --json
+  roost events --text 10.0.3.7
+
+Each node keeps its last 10,000 records in memory. Operators' changes are kept for 90 days.";
+
+/// Print the feed of operations: connections, refusals, requests and operators' changes
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct EventsArgs {
+    /// Only this device and its modules; may be given again
+    #[arg(long, value_name = "ID", value_parser = device_id)]
+    device: Vec<DeviceId>,
+
+    /// Only this category, such as Connections, DeviceTelemetry or Administrative; may be given again
+    #[arg(long, value_name = "NAME")]
+    category: Vec<String>,
+
+    /// Only this level and higher ones
+    #[arg(long, value_enum, ignore_case = true)]
+    level: Option<Level>,
+
+    /// Only records that contain this text, in any case: an address, an error code, a tracking id
+    #[arg(long)]
+    text: Option<String>,
+
+    /// Print this many of the newest records
+    #[arg(long, value_name = "NUMBER", default_value_t = 50, value_parser = clap::value_parser!(u16).range(0..=1000))]
+    last: u16,
+
+    /// Print all records since this time (2026-05-01T10:00:00Z) or within this duration (10m)
+    #[arg(long, value_name = "TIME", value_parser = since, conflicts_with = "last")]
+    since: Option<Timestamp>,
+
+    /// Go on with new records until Ctrl-C
+    #[arg(long, short)]
+    follow: bool,
+
+    /// Print each record as one line of JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Level {
+    Information,
+    Warning,
+    Error,
+}
+
+/// A page whose records print as they came.
+#[derive(Debug, Deserialize)]
+struct Page {
+    operations: Vec<Received<Operation>>,
+    #[serde(flatten)]
+    position: StreamPosition,
+}
+
+impl EventsArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        if !self.follow {
+            return self.print_pages(&client).await;
+        }
+        tokio::select! {
+            followed = self.print_stream(client) => followed,
+            _ = tokio::signal::ctrl_c() => Ok(()),
+        }
+    }
+
+    fn query(&self) -> Vec<(&'static str, String)> {
+        let devices = self.device.iter().map(|id| ("device", id.to_string()));
+        let mut query: Vec<_> = devices.collect();
+        query.extend(self.category.iter().map(|name| ("category", name.clone())));
+        query.extend(self.level.map(|level| ("level", format!("{level:?}"))));
+        query.extend(self.text.clone().map(|text| ("text", text)));
+        match (self.since, self.last) {
+            (Some(time), _) => query.extend([("from", time.to_iso()), ("max", "1000".to_owned())]),
+            (None, 0) => {}
+            (None, count) => query.push(("last", count.to_string())),
+        }
+        query
+    }
+
+    async fn print_pages(&self, client: &ServiceClient) -> anyhow::Result<()> {
+        let (query, mut last) = (self.query(), StreamPosition::default());
+        let mut left = self.since.map_or(usize::from(self.last), |_| usize::MAX);
+        loop {
+            let mut pairs: Vec<_> = query
+                .iter()
+                .map(|(name, value)| (*name, value.as_str()))
+                .collect();
+            if !last.cursor.is_empty() {
+                pairs.push(("cursor", last.cursor.as_str()));
+            }
+            let page: Page = client
+                .get(PATH, &pairs)
+                .await
+                .map_err(explained)?
+                .json()
+                .await?;
+            for operation in page.operations.iter().take(left) {
+                self.print(operation)?;
+            }
+            left = left.saturating_sub(page.operations.len());
+            print_gaps(&last, &page.position);
+            if !page.position.more || left == 0 {
+                return Ok(());
+            }
+            last = page.position;
+        }
+    }
+
+    async fn print_stream(&self, client: ServiceClient) -> anyhow::Result<()> {
+        let mut follower = Follower::new(client, PATH, self.query(), None);
+        follower.open().await.map_err(explained)?;
+        let mut last = StreamPosition::default();
+        loop {
+            let event = follower.next().await?;
+            let unreadable = "the hub sent a record that cannot be read";
+            if event.name == "position" {
+                let position = serde_json::from_str(&event.data).context(unreadable)?;
+                print_gaps(&last, &position);
+                last = position;
+            } else {
+                self.print(&serde_json::from_str(&event.data).context(unreadable)?)?;
+            }
+        }
+    }
+
+    fn print(&self, operation: &Received<Operation>) -> anyhow::Result<()> {
+        match self.json {
+            true => say!("{}", json(operation)?),
+            false => say!("{}", line(operation, Paint::stdout())),
+        }
+        Ok(())
+    }
+}
+
+fn since(text: &str) -> Result<Timestamp, String> {
+    let ago = |duration| clock::after(Duration::ZERO).saturating_sub(duration);
+    let time = Timestamp::parse_iso(text)
+        .ok()
+        .or_else(|| duration::parse(text).ok().map(ago));
+    time.ok_or_else(|| {
+        "must be a time such as 2026-05-01T10:00:00Z, or a duration such as 10m".to_owned()
+    })
+}
+
+fn explained(error: ServiceError) -> anyhow::Error {
+    match error.is_not_found() {
+        true => anyhow::anyhow!(
+            "this node runs a release without the feed: upgrade it, or read its log"
+        ),
+        false => error.into(),
+    }
+}
+
+/// Says on standard error what is missing from the output.
+fn print_gaps(before: &StreamPosition, now: &StreamPosition) {
+    if now.skipped > 0 {
+        eprintln!(
+            "up to {} records were dropped before they could be read",
+            now.skipped
+        );
+    }
+    for source in now
+        .unavailable
+        .iter()
+        .filter(|one| !before.unavailable.contains(one))
+    {
+        eprintln!(
+            "{} does not answer: its records are missing",
+            one_line(source)
+        );
+    }
+}
+
+/// `2026-05-01 10:00:00.123  Error  node 2  Connections  deviceConnect  lamp-7  401003 …  peer=10.0.3.7:50122`
+fn line(operation: &Operation, paint: Paint) -> String {
+    let time = operation
+        .time
+        .get(..23)
+        .unwrap_or(&operation.time)
+        .replacen('T', " ", 1);
+    let level = format!("{:<11}", one_line(&operation.level));
+    let level = match operation.level.as_str() {
+        "Information" => paint.faint(level),
+        "Error" => paint.bad(level),
+        _ => paint.strong(level),
+    };
+    let (category, name) = (
+        one_line(&operation.category),
+        one_line(&operation.operation),
+    );
+    let time = paint.faint(one_line(&time));
+    let mut text = format!(
+        "{time}  {level}  node {}  {category}  {name}",
+        operation.node
+    );
+    // Writing to a String can't fail.
+    if let Some(device) = &operation.device_id {
+        let module = operation
+            .module_id
+            .as_ref()
+            .map(|module| format!("/{module}"));
+        let identity = format!("{device}{}", module.unwrap_or_default());
+        let _ = write!(text, "  {}", paint.name(one_line(&identity)));
+    }
+    let code = operation.code.map(|code| code.to_string());
+    let why: Vec<&str> = code
+        .iter()
+        .chain(&operation.reason)
+        .map(String::as_str)
+        .collect();
+    if !why.is_empty() {
+        let _ = write!(text, "  {}", one_line(&why.join(" ")));
+    }
+    for (name, value) in facts(operation) {
+        let _ = write!(
+            text,
+            "  {}{}",
+            paint.faint(format!("{}=", one_line(name))),
+            one_line(&value)
+        );
+    }
+    text
+}
+
+fn facts(operation: &Operation) -> impl Iterator<Item = (&str, String)> {
+    let fields = [
+        ("protocol", operation.protocol.clone()),
+        ("peer", operation.peer.clone()),
+        ("durationMs", operation.duration_ms.map(|ms| ms.to_string())),
+        ("trackingId", operation.tracking_id.clone()),
+        (
+            "suppressed",
+            (operation.suppressed > 0).then(|| operation.suppressed.to_string()),
+        ),
+    ];
+    let properties = operation
+        .properties
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.clone()));
+    properties.chain(
+        fields
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?))),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_one_line_whatever_a_stranger_has_put_into_it() {
+        let operation = Operation {
+            time: "2026-05-01T10:00:00.1230000Z".to_owned(),
+            category: "Connections".to_owned(),
+            operation: "deviceConnect".to_owned(),
+            level: "Error".to_owned(),
+            node: 2,
+            device_id: Some("lamp\n7".to_owned()),
+            peer: Some("10.0.3.7:50122".to_owned()),
+            code: Some(401_003),
+            reason: Some("wrong \u{1b}[2Jkey".to_owned()),
+            ..Operation::default()
+        };
+        assert_eq!(
+            line(&operation, Paint::never()),
+            "2026-05-01 10:00:00.123  Error        node 2  Connections  deviceConnect  lamp\\n7  \
+             401003 wrong \\u{1b}[2Jkey  peer=10.0.3.7:50122"
+        );
+    }
+}

@@ -1,0 +1,57 @@
+//! `roost export`
+
+use std::path::PathBuf;
+
+use clap::Args;
+use roost::files::{self, Target};
+use roost::output::{Paint, one_line, say};
+
+use crate::service::{ServiceClient, TargetArgs};
+use crate::transfer;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost export devices.txt
+  roost export devices.txt --exclude-keys
+  roost export - | gzip > devices.txt.gz
+
+The file has one JSON document a line, as exports of Azure IoT hubs have them, and holds the keys of
+all devices unless they are excluded: it is readable by its owner only.";
+
+/// Write all devices and modules to a file
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ExportArgs {
+    /// The file to be written; one that is there is replaced. `-` is standard output
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+
+    /// Leave out keys and thumbprints
+    #[arg(long)]
+    exclude_keys: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ExportArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let exported = transfer::export(&client, &self.file, self.exclude_keys).await?;
+        let (lines, file) = (exported.lines, &self.file);
+        let told = format!(
+            "{lines} devices and modules to {}",
+            files::shown(file, "output")
+        );
+        match files::target(file) {
+            // The devices may be on standard output.
+            Ok(Target::Stream) => eprintln!("{} {told}", Paint::stderr().good("exported")),
+            _ => say!("{} {told}", Paint::stdout().good("exported")),
+        }
+        if let Some(what) = exported.left_out {
+            let what = one_line(&what);
+            eprintln!("without {what}: the connection string's policy lacks ServiceConnect");
+        }
+        Ok(())
+    }
+}

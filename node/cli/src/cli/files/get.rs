@@ -1,0 +1,132 @@
+//! `roost files get`
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use indicatif::HumanBytes;
+use reqwest::Response;
+use reqwest::header::ETAG;
+use roost::files::{self, FileError, PartFile, Target};
+use roost::output::{Bar, Paint, say};
+use roost_model::file::FileName;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::service::{ServiceClient, TargetArgs};
+
+/// How long a download may be silent before it is resumed on a new connection.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a download that has broken off is tried again without getting a byte.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(60);
+const RESUME_BACKOFF: Duration = Duration::from_millis(500);
+
+/// Download a file; a download that breaks off is resumed
+#[derive(Debug, Args)]
+pub(super) struct GetArgs {
+    /// The file's name, as `roost files list` prints it
+    name: FileName,
+
+    /// Where to write it; a file that is there is replaced, and `-` is standard output. By default the name's last
+    /// part, unless such a file exists
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl GetArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let (name, path) = (&self.name, destination(&self.name, self.file)?);
+        let cannot_write = |error: io::Error| FileError::new("write", &path, error);
+        let target = files::target(&path).map_err(cannot_write)?;
+        let response = client.read_file(name, None).await;
+        let response = response.with_context(|| format!("cannot get {name}"))?;
+        let Target::File(target) = target else {
+            let mut stream = files::open_stream(&path).map_err(cannot_write)?;
+            return copy(&client, name, response, &mut stream, &path)
+                .await
+                .map(drop);
+        };
+        let part = PartFile::of(target);
+        let mut file = part.create().map_err(cannot_write)?;
+        let size = copy(&client, name, response, &mut file, &path).await?;
+        part.commit().map_err(cannot_write)?;
+        let paint = Paint::stdout();
+        say!(
+            "{} {} ({})",
+            paint.good("saved"),
+            paint.name(path.display()),
+            HumanBytes(size)
+        );
+        Ok(())
+    }
+}
+
+fn destination(name: &FileName, given: Option<PathBuf>) -> anyhow::Result<PathBuf> {
+    if let Some(path) = given {
+        return Ok(path);
+    }
+    let last = name.as_str().rsplit('/').find(|part| !part.is_empty());
+    let path = Path::new(".").join(last.unwrap_or_default());
+    if path.symlink_metadata().is_ok() {
+        bail!(
+            "{} exists: name it after the file's name to replace it, or name another file",
+            path.display()
+        );
+    }
+    Ok(path)
+}
+
+/// Writes the whole file, asking for the rest of the same version whenever an answer breaks off. Returns its size.
+async fn copy(
+    client: &ServiceClient,
+    name: &FileName,
+    mut response: Response,
+    output: &mut impl Write,
+    path: &Path,
+) -> anyhow::Result<u64> {
+    let cannot_write = |error: io::Error| FileError::new("write", path, error);
+    let size = response
+        .content_length()
+        .context("the hub has not stated the file's size")?;
+    let etag = response
+        .headers()
+        .get(ETAG)
+        .and_then(|tag| tag.to_str().ok());
+    let etag = etag
+        .context("the hub has not stated the file's version")?
+        .to_owned();
+    let (bar, mut written, mut progressed) = (Bar::bytes(Some(size)), 0, Instant::now());
+    while written < size {
+        if let Ok(Ok(Some(bytes))) = timeout(SILENCE_TIMEOUT, response.chunk()).await {
+            output.write_all(&bytes).map_err(cannot_write)?;
+            (written, progressed) = (written + bytes.len() as u64, Instant::now());
+            bar.at(written);
+            continue;
+        }
+        let broken = || format!("the download of {name} broke off after {written} of {size} bytes");
+        response = loop {
+            sleep(RESUME_BACKOFF).await;
+            let may_retry = progressed.elapsed() < RESUME_TIMEOUT;
+            match timeout(
+                SILENCE_TIMEOUT,
+                client.read_file(name, Some((&etag, written))),
+            )
+            .await
+            {
+                Ok(Err(error)) if !may_retry || !error.is_transient() => {
+                    return Err(error).with_context(broken);
+                }
+                _ if !may_retry => bail!(broken()),
+                Ok(Ok(response)) => break response,
+                _ => {}
+            }
+        };
+    }
+    output.flush().map_err(cannot_write)?;
+    Ok(size)
+}

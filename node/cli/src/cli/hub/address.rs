@@ -1,0 +1,234 @@
+//! `roost hub address …`
+
+use std::net::IpAddr;
+
+use anyhow::{Context, bail};
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost_admin::{AddressMove, AddressStatus};
+use roost_model::HubName;
+
+use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost hub address add hub.example.com 10.0.0.61
+  roost hub address add hub.example.com fd00::61
+  roost hub address list
+  roost hub address move hub.example.com 10.0.0.61 --to 3
+  roost hub address spread                  after a node has come back
+  roost hub address remove hub.example.com fd00::61
+
+One node holds each address. When it stops or dies, or the hub moves, another one takes it. Each
+node needs `roost addresses` beside it: see docs/operations/floating-ips.md. These commands take
+the cluster key, if there is one. Give them --via NODE if the hub's name leads to an address that
+they move.";
+
+/// Manage floating IPs: addresses that stay with a hub, whichever node serves them
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct AddressArgs {
+    #[command(subcommand)]
+    command: AddressCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum AddressCommand {
+    /// List the floating IPs of all hubs, and the nodes that hold them
+    List(AllArgs),
+    /// Add a floating IP to a hub; no other machine may have it
+    Add(OneArgs),
+    /// Remove a floating IP from a hub; its connections are closed
+    Remove(OneArgs),
+    /// Move a floating IP to another node of its hub; its devices reconnect once
+    Move {
+        #[command(flatten)]
+        address: OneArgs,
+
+        /// The node [default: the one with the fewest addresses]
+        #[arg(long, value_name = "ID")]
+        to: Option<u64>,
+    },
+    /// Spread the floating IPs evenly over the nodes
+    Spread(AllArgs),
+}
+
+#[derive(Debug, Args)]
+struct OneArgs {
+    /// The hub's name
+    name: HubName,
+
+    /// An IPv4 or IPv6 address, without a prefix length
+    #[arg(value_parser = parse_address)]
+    address: IpAddr,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Args)]
+struct AllArgs {
+    /// Print the addresses as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+fn parse_address(text: &str) -> Result<IpAddr, String> {
+    let bare = text.trim().trim_start_matches('[').trim_end_matches(']');
+    bare.parse().map_err(|_| match bare.split_once('/') {
+        Some((address, _)) => format!("leave the prefix length out: {address}"),
+        None => "not an IP address".to_owned(),
+    })
+}
+
+impl AddressArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            AddressCommand::List(all) => {
+                let client = ServiceClient::new(&all.target.resolve_cluster()?)?;
+                all.print(
+                    &client
+                        .get(&["admin", "addresses"], &[])
+                        .await?
+                        .json()
+                        .await?,
+                )
+            }
+            AddressCommand::Spread(all) => {
+                let client = ServiceClient::new(&all.target.resolve_cluster()?)?;
+                let spread = client
+                    .send_bytes(Method::POST, &["admin", "addresses", "spread"], Vec::new())
+                    .await;
+                all.print(&spread.map_err(with_advice)?.json().await?)
+            }
+            AddressCommand::Add(one) => one.add().await,
+            AddressCommand::Remove(one) => one.remove().await,
+            AddressCommand::Move { address, to } => address.relocate(to).await,
+        }
+    }
+}
+
+impl OneArgs {
+    async fn add(self) -> anyhow::Result<()> {
+        let (client, ip) = (
+            ServiceClient::new(&self.target.resolve_cluster()?)?,
+            self.address.to_string(),
+        );
+        let path = ["admin", "hubs", self.name.as_str(), "addresses", &ip];
+        let answer = client.send_bytes(Method::PUT, &path, Vec::new()).await?;
+        self.tell_holder("added", answer.json().await?)?;
+        say!(
+            "Let {} resolve to it. Clients that dial the address itself need it in the nodes' certificate.",
+            self.name
+        );
+        Ok(())
+    }
+
+    async fn remove(self) -> anyhow::Result<()> {
+        let (client, ip) = (
+            ServiceClient::new(&self.target.resolve_cluster()?)?,
+            self.address.to_string(),
+        );
+        client
+            .delete(&["admin", "hubs", self.name.as_str(), "addresses", &ip])
+            .await?;
+        say!(
+            "{} {ip} from {}",
+            Paint::stdout().good("removed"),
+            self.name
+        );
+        Ok(())
+    }
+
+    async fn relocate(self, to: Option<u64>) -> anyhow::Result<()> {
+        let (client, ip) = (
+            ServiceClient::new(&self.target.resolve_cluster()?)?,
+            self.address.to_string(),
+        );
+        let path = [
+            "admin",
+            "hubs",
+            self.name.as_str(),
+            "addresses",
+            &ip,
+            "move",
+        ];
+        let answer = client
+            .send_json(Method::POST, &path, &AddressMove { to })
+            .await;
+        self.tell_holder("moved", answer.map_err(with_advice)?.json().await?)
+    }
+
+    fn tell_holder(&self, done: &str, all: Vec<AddressStatus>) -> anyhow::Result<()> {
+        let ip = self.address;
+        let status = all.into_iter().find(|status| status.address == ip);
+        let status = status.with_context(|| format!("{ip} was removed meanwhile"))?;
+        if let Some(problem) = status.problem {
+            bail!(
+                "{ip} was {done}, but node {} says: {}",
+                status.node,
+                one_line(&problem)
+            );
+        }
+        say!(
+            "{} {ip}; node {} holds it",
+            Paint::stdout().good(done),
+            status.node
+        );
+        Ok(())
+    }
+}
+
+/// A command that moves the address over which it came loses its own connection.
+fn with_advice(error: ServiceError) -> anyhow::Error {
+    match error.is_transient() {
+        true => anyhow::Error::from(error)
+            .context("the address may have moved: see `roost hub address list`"),
+        false => error.into(),
+    }
+}
+
+impl AllArgs {
+    fn print(&self, addresses: &Received<Vec<AddressStatus>>) -> anyhow::Result<()> {
+        if self.json {
+            say!("{}", pretty_json(addresses)?);
+        } else if addresses.is_empty() {
+            say!("No hub has a floating IP. `roost hub address add` adds one.");
+        } else {
+            let mut table = Table::new(["address", "hub", "node", "state"]);
+            for status in addresses.iter() {
+                let state = status.problem.clone().unwrap_or_else(|| "held".to_owned());
+                table.row([
+                    status.address.to_string(),
+                    status.hub.clone(),
+                    status.node.to_string(),
+                    state,
+                ]);
+            }
+            tell!("{table}");
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_may_stand_in_brackets_and_a_prefix_length_is_named() {
+        assert_eq!(
+            parse_address(" [FD00::61]"),
+            Ok("fd00::61".parse().unwrap())
+        );
+        let refused = parse_address("10.0.0.61/24");
+        assert_eq!(
+            refused,
+            Err("leave the prefix length out: 10.0.0.61".to_owned())
+        );
+    }
+}

@@ -1,0 +1,48 @@
+//! `roost hub alias`
+
+use clap::{Args, Subcommand};
+use roost::output::{Paint, one_line, say};
+use roost_model::HubName;
+
+use crate::service::{ServiceClient, TargetArgs};
+
+/// Remove an alias from the hub that holds it; needs the cluster key
+#[derive(Debug, Args)]
+pub(super) struct AliasArgs {
+    #[command(subcommand)]
+    command: AliasCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum AliasCommand {
+    /// Free a name for another hub; clients that write it are refused from then on
+    ///
+    /// If it is the hub's name, the hub's first alias takes its place.
+    Remove {
+        /// The name or address
+        alias: HubName,
+
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+impl AliasArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let AliasCommand::Remove { alias, target } = self.command;
+        let client = ServiceClient::new(&target.resolve_cluster()?)?;
+        let hub = client.hub_status(&alias).await?;
+        client
+            .delete(&["admin", "hubs", &hub.name, "aliases", alias.as_str()])
+            .await?;
+        say!(
+            "{} {alias} from hub {}",
+            Paint::stdout().good("removed"),
+            one_line(&hub.name)
+        );
+        if hub.name == alias.as_str() {
+            say!("That was its name. Its first alias is its name now: see `roost hub list`");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,114 @@
+//! `roost hub certificate …`
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::files;
+use roost::output::{Paint, one_line, pretty_json, say};
+use roost_admin::{HubCertificate, NewHubCertificate};
+
+use crate::service::{Received, ServiceClient, TargetArgs};
+
+const PATH: [&str; 3] = ["admin", "hub", "certificate"];
+
+/// Manage the hub's own server certificate
+///
+/// Clients that dial one of the hub's names (SNI) see it in place of the node's. Clients that dial an address always
+/// see the node's. While no certificate covers the hub's name, reach the hub with --via and a name that one covers.
+#[derive(Debug, Args)]
+pub(super) struct CertificateArgs {
+    #[command(subcommand)]
+    command: CertificateCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum CertificateCommand {
+    Show(ShowArgs),
+    Set(SetArgs),
+    /// Remove the certificate; clients see the node's again
+    Remove(TargetArgs),
+}
+
+/// Show the names that the certificate covers, and when it expires
+#[derive(Debug, Args)]
+struct ShowArgs {
+    /// Print them as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Set or replace the certificate on all nodes; open connections stay
+#[derive(Debug, Args)]
+struct SetArgs {
+    /// The certificate, followed by those of intermediate CAs (PEM)
+    #[arg(value_name = "FILE")]
+    certificate: PathBuf,
+
+    /// Its private key (PEM); `-` is standard input
+    #[arg(long, value_name = "FILE")]
+    key: PathBuf,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl CertificateArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            CertificateCommand::Show(args) => args.execute().await,
+            CertificateCommand::Set(args) => args.execute().await,
+            CertificateCommand::Remove(target) => remove_certificate(&target).await,
+        }
+    }
+}
+
+impl ShowArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let summary: Received<HubCertificate> = client.get(&PATH, &[]).await?.json().await?;
+        match self.json {
+            true => say!("{}", pretty_json(&summary)?),
+            false => print(&summary),
+        }
+        Ok(())
+    }
+}
+
+impl SetArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let (certificate, key) = (files::read(&self.certificate)?, files::read(&self.key)?);
+        let body = NewHubCertificate {
+            certificate: Some(certificate),
+            key: Some(key),
+        };
+        let answer = client.send_json(Method::PUT, &PATH, &body).await?;
+        let summary: HubCertificate = answer.json().await?;
+        say!(
+            "{} the certificate of {}",
+            Paint::stdout().good("set"),
+            client.host()
+        );
+        print(&summary);
+        Ok(())
+    }
+}
+
+async fn remove_certificate(target: &TargetArgs) -> anyhow::Result<()> {
+    let client = ServiceClient::new(&target.resolve()?)?;
+    client.delete(&PATH).await?;
+    say!(
+        "{} has no certificate of its own now; clients see the node's",
+        client.host()
+    );
+    Ok(())
+}
+
+fn print(certificate: &HubCertificate) {
+    say!("names        {}", one_line(&certificate.names.join(", ")));
+    say!("valid until  {}", one_line(&certificate.not_after));
+}

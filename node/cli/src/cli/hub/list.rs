@@ -1,0 +1,32 @@
+//! `roost hub list`
+
+use clap::Args;
+use roost::output::{pretty_json, say, tell};
+use roost_admin::HubStatus;
+
+use crate::service::{Received, ServiceClient, TargetArgs, hub_table};
+
+/// List the hubs of the cluster; needs the cluster key, if there is one
+#[derive(Debug, Args)]
+pub(super) struct ListArgs {
+    /// Print them as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ListArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let answer = client.get(&["admin", "hubs"], &[]).await?;
+        let hubs: Received<Vec<HubStatus>> = answer.json().await?;
+        if self.json {
+            say!("{}", pretty_json(&hubs)?);
+        } else {
+            tell!("{}", hub_table(&hubs));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,195 @@
+//! `roost hub move`
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use clap::Args;
+use reqwest::Method;
+use roost::output::Bar;
+use roost::output::{Paint, say};
+use roost::signals::Signals;
+use roost_admin::{HubMove, MovePhase, MoveProgress};
+use roost_model::{ByteSize, HubName};
+use tokio::time::{Instant, sleep};
+
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost hub move b.example.com --to 4,5,6
+  roost hub move b.example.com --to 4,5,6 --rate 200MB --no-wait
+  roost hub move b.example.com             follow a move that is under way
+  roost hub move b.example.com --to 4,5,6 --rate 1GB       again while it moves: changes the rate
+  roost hub move b.example.com --abort     until it has switched to the new nodes
+  roost hub move b.example.com --to all    spread it over all nodes again
+
+The hub serves meanwhile. Its partitions are copied, the new nodes take over, its addresses
+follow, and the old nodes free their disks. Ctrl-C leaves the move running. With the nodes on
+which it lives already, the hub is only confined to them. See docs/operations/moving-a-hub.md.";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The node that is asked may die, or the address that leads to it may move.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Move a hub with its floating IPs to other nodes; needs the cluster key, if there is one
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct MoveArgs {
+    /// The hub's name
+    name: HubName,
+
+    /// Its future nodes, such as 4,5,6; or `all`
+    #[arg(long, value_name = "IDS", value_parser = parse_nodes)]
+    to: Option<BTreeSet<u64>>,
+
+    /// Most bytes a second that each new node receives [default: 50MB]
+    #[arg(long, value_name = "SIZE", requires = "to")]
+    rate: Option<ByteSize>,
+
+    /// Exit once the move has begun
+    #[arg(long, requires = "to")]
+    no_wait: bool,
+
+    /// Abort the move; the new nodes drop what they have
+    #[arg(long, conflicts_with = "to")]
+    abort: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Empty for all nodes.
+fn parse_nodes(text: &str) -> Result<BTreeSet<u64>, String> {
+    if text.trim().eq_ignore_ascii_case("all") {
+        return Ok(BTreeSet::new());
+    }
+    let ids = text.split([',', ' ']).filter(|id| !id.is_empty());
+    let ids: Option<BTreeSet<u64>> = ids.map(|id| id.parse().ok()).collect();
+    ids.filter(|ids| !ids.is_empty())
+        .ok_or_else(|| "write the ids of nodes, such as 4,5,6, or `all`".to_owned())
+}
+
+impl MoveArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let (name, paint) = (&self.name, Paint::stdout());
+        let hub = client.hub_status(name).await?;
+        let path = ["admin", "hubs", hub.name.as_str(), "move"];
+        if self.abort {
+            client.delete(&path).await?;
+            say!(
+                "{} the move; {name} stays on nodes {}",
+                paint.good("aborted"),
+                listed(&hub.nodes)
+            );
+            return Ok(());
+        }
+        let mut to: Option<Vec<u64>> = self.to.clone().map(Vec::from_iter);
+        if let Some(to) = &to {
+            let body = HubMove {
+                to: Some(to.clone()),
+                rate: self.rate.map(ByteSize::bytes),
+            };
+            client.send_json(Method::POST, &path, &body).await?;
+            let now = client.hub_status(name).await?;
+            if now.moving.is_none() && now.nodes == hub.nodes && now.home == *to && !to.is_empty() {
+                say!("{} {name} to nodes {}", paint.good("confined"), listed(to));
+                return Ok(());
+            }
+        } else {
+            ensure!(
+                hub.moving.is_some(),
+                "{name} is not moving; --to names the nodes for a move"
+            );
+        }
+        if !self.no_wait {
+            let mut signals = Signals::listen()?;
+            tokio::select! {
+                followed = follow(&client, &path, &mut to) => return self.tell_end(&client, followed.map(|()| to)?).await,
+                () = signals.stop() => {}
+            }
+        }
+        say!("{name} is moving. `roost hub move {name}` follows it, and --abort aborts it.");
+        Ok(())
+    }
+
+    async fn tell_end(&self, client: &ServiceClient, to: Option<Vec<u64>>) -> anyhow::Result<()> {
+        let hub = client.hub_status(&self.name).await?;
+        let (name, nodes) = (&self.name, listed(&hub.nodes));
+        if to.is_some_and(|to| to != hub.home) {
+            bail!("the move was aborted; {name} stays on nodes {nodes}");
+        }
+        say!("{} {name} to nodes {nodes}", Paint::stdout().good("moved"));
+        Ok(())
+    }
+}
+
+/// Shows the progress until the move has ended, and notes where it goes. Each step gets a line, for logs.
+async fn follow(
+    client: &ServiceClient,
+    path: &[&str],
+    to: &mut Option<Vec<u64>>,
+) -> anyhow::Result<()> {
+    let (bar, mut last_line, mut answered) = (Bar::bytes(Some(0)), String::new(), Instant::now());
+    loop {
+        let asked = async { client.get(path, &[]).await?.json::<MoveProgress>().await };
+        match asked.await {
+            Ok(progress) => {
+                answered = Instant::now();
+                bar.at_of(progress.bytes_done, progress.bytes);
+                let line = describe(&progress);
+                if line != last_line {
+                    bar.note(&line);
+                }
+                last_line = line;
+                to.get_or_insert(progress.to);
+            }
+            Err(error) if error.is_not_found() => return Ok(()),
+            Err(error) if error.is_transient() && answered.elapsed() < RETRY_TIMEOUT => {}
+            Err(error) => {
+                return Err(
+                    anyhow::Error::from(error).context("the move goes on, but cannot be followed")
+                );
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn describe(progress: &MoveProgress) -> String {
+    let (done, all) = (progress.partitions_done, progress.partitions);
+    let step = match progress.phase {
+        MovePhase::Copying => format!("copying: {done} of {all} partitions are at the new nodes"),
+        MovePhase::Switching => format!("switching: {done} of {all} partitions are led there"),
+        MovePhase::Addresses => "moving the floating IPs".to_owned(),
+    };
+    match progress.waiting_for.as_slice() {
+        [] => step,
+        waiting => format!("{step}; waiting for {}", waiting.join("; ")),
+    }
+}
+
+fn listed(nodes: &[u64]) -> String {
+    nodes
+        .iter()
+        .map(u64::to_string)
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_are_read_as_people_write_them() {
+        for text in ["4,5,6", "6, 5, 4", "4 5 6,"] {
+            assert_eq!(parse_nodes(text), Ok([4, 5, 6].into()), "{text}");
+        }
+        assert_eq!(parse_nodes("All"), Ok(BTreeSet::new()));
+        for text in ["", "4-6", "node4"] {
+            assert!(parse_nodes(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! `roost hub rescue`
+
+use std::time::Duration;
+
+use clap::Args;
+use reqwest::Method;
+use roost::output::{Paint, Table, one_line, say};
+use roost_admin::{HubRescue, RescuePlan};
+use roost_model::HubName;
+
+use crate::cli::input::confirm_name;
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost hub rescue b.example.com                   what has survived; changes nothing
+  roost hub rescue b.example.com --lost 11,12      go on without nodes 11 and 12; asks first
+
+Only for a hub whose partitions have lost their quorum for good: while a lost node can be brought
+back, that loses nothing, and a rescue may. The other hubs serve meanwhile. If most nodes of the
+cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md.";
+
+/// Each partition's log is applied and its twins are rewritten, one partition after the other.
+const RESCUE_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Rescue a hub that has lost its quorum for good, while the others serve; needs the cluster key, if there is one
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct RescueArgs {
+    /// The hub's name
+    name: HubName,
+
+    /// The nodes whose data is gone for good; they are removed. Without it nothing is changed
+    #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
+    lost: Vec<u64>,
+
+    /// Partitions that go on although no complete replica of them has survived
+    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost")]
+    accept_loss: Vec<u16>,
+
+    /// Do not ask for the name again
+    #[arg(long, requires = "lost")]
+    yes: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl RescueArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let (name, path) = (&self.name, ["admin", "hubs", self.name.as_str(), "rescue"]);
+        let plan: RescuePlan = client.get(&path, &[]).await?.json().await?;
+        say!("{}", inventory(&plan));
+        for other in &plan.other_hubs {
+            say!(
+                "{} has lost its quorum with these nodes, too, and needs a rescue of its own.",
+                one_line(other)
+            );
+        }
+        let lost = Vec::from_iter(plan.lost.iter().map(u64::to_string)).join(",");
+        if self.lost.is_empty() {
+            match plan.lost.is_empty() {
+                true => say!(
+                    "Nothing has changed. The lost nodes are removed already: name them again with --lost IDS"
+                ),
+                false => say!(
+                    "Nothing has changed. If the nodes that are down are gone for good, add --lost {lost}"
+                ),
+            }
+            return Ok(());
+        }
+        let lost = Vec::from_iter(self.lost.iter().map(u64::to_string)).join(",");
+        if !self.yes {
+            let warning = format!(
+                "Switch the lost nodes ({lost}) off and wipe their disks: the cluster will never take them in again.\n\
+                 Writes that only they have are given up."
+            );
+            confirm_name(name.as_str(), &warning, "--yes")?;
+        }
+        let body = HubRescue {
+            lost: Some(self.lost),
+            accept_loss: Some(self.accept_loss),
+        };
+        client
+            .send_json_within(Method::POST, &path, &body, RESCUE_TIMEOUT)
+            .await?;
+        say!("{} {name}", Paint::stdout().good("rescued"));
+        say!(
+            "  1. `roost cluster status --wait` ends when all partitions have their replicas again"
+        );
+        say!(
+            "  2. let nodes join under new ids, and give the hub its home with `roost hub move {name} --to IDS`"
+        );
+        Ok(())
+    }
+}
+
+/// A line for each partition without a quorum.
+fn inventory(plan: &RescuePlan) -> Table {
+    let mut table = Table::new(["partition", "node", "entry@term", "may lack"]);
+    for partition in &plan.partitions {
+        let lacks = match partition.node {
+            None => "everything: there is no replica",
+            Some(_) if partition.is_complete => {
+                "all that the lost nodes acknowledged without this node, as while it was down"
+            }
+            Some(_) => "anything: the replica was not complete",
+        };
+        table.row([
+            partition.id.to_string(),
+            partition
+                .node
+                .map_or("-".to_owned(), |node| node.to_string()),
+            partition.last_entry.clone().unwrap_or("-".to_owned()),
+            lacks.to_owned(),
+        ]);
+    }
+    table
+}

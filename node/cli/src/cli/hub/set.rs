@@ -1,0 +1,194 @@
+//! `roost hub set`
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use reqwest::Method;
+use roost::output::{Paint, Table, one_line, say, tell};
+use roost::settings::{self, Settings};
+use roost_model::{HubName, duration};
+use serde_json::{Map, Value};
+
+use super::{notation, read_settings};
+use crate::service::{ServiceClient, TargetArgs};
+
+/// Change settings of the hub, all given ones or none
+#[derive(Debug, Args)]
+pub(super) struct SetArgs {
+    /// A setting as `roost hub show` names it, and its new value; `default` for the one of a new hub
+    #[arg(value_name = "SETTING=VALUE", required = true, value_parser = assignment)]
+    assignments: Vec<(String, String)>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl SetArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let target = self.target.resolve()?;
+        let client = ServiceClient::new(&target)?;
+        let before = settings::each(&read_settings(&client).await?);
+        let changes = changes(&before, self.assignments)?;
+        let answer = client
+            .send_json(Method::PATCH, &["admin", "hub"], &changes)
+            .await?;
+        let now = settings::each(&answer.json().await?);
+        let mut table = Table::new(["setting", "before", "now"]);
+        let mut changed = false;
+        for (name, value) in &now {
+            let was = before.get(name).map(notation).unwrap_or_default();
+            if was != notation(value) {
+                changed = true;
+                table.row([name.clone(), was, notation(value)]);
+            }
+        }
+        if changed {
+            tell!("{table}");
+        } else {
+            say!("it is so already");
+        }
+        if let Some(name) = replacement_host(&now, client.host()) {
+            let uses_dev_key = target.is_development && self.target.connection_string.is_none();
+            warn_of_lockout(client.host(), &one_line(name), uses_dev_key);
+        }
+        Ok(())
+    }
+}
+
+/// The hub's name, if `host` is neither that nor one of its aliases.
+fn replacement_host<'a>(settings: &'a Settings, host: &HubName) -> Option<&'a str> {
+    let name = settings.get("name")?.as_str()?;
+    let aliases = settings.get("aliases")?.as_array()?;
+    let mut hosts = aliases.iter().filter_map(Value::as_str).chain([name]);
+    (!hosts.any(|known| host.matches(known))).then_some(name)
+}
+
+fn warn_of_lockout(host: &HubName, name: &str, uses_dev_key: bool) {
+    let way_back = match uses_dev_key {
+        true => format!("Give --hub {name} from now on"),
+        false => format!(
+            "The keys stay valid: write HostName={name} instead, and give --via {host} if that name does not lead to a node"
+        ),
+    };
+    eprintln!(
+        "{}: {host} is no longer an alias of the hub, so every connection string with HostName={host} is refused, \
+         including the one that this command used.\n{way_back}. To undo this, add {host} to the aliases again.",
+        Paint::stderr().bad("warning")
+    );
+}
+
+pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((setting, value)) if !setting.is_empty() => Ok((setting.to_owned(), value.to_owned())),
+        _ => Err("write for example limits.max_twin_depth=12".to_owned()),
+    }
+}
+
+/// The JSON object that says so; each value has the kind that the setting has now.
+fn changes(
+    now: &Settings,
+    assignments: Vec<(String, String)>,
+) -> anyhow::Result<Map<String, Value>> {
+    let mut changes = Map::new();
+    for (name, text) in assignments {
+        let kind = now.get(&name);
+        let kind = kind.with_context(|| {
+            format!("the hub has no setting {name}; `roost hub show` lists all of them")
+        })?;
+        let value = match kind {
+            _ if text == "default" => Value::Null,
+            Value::Array(_) => text
+                .split(',')
+                .map(str::trim)
+                .filter(|item| !item.is_empty())
+                .collect(),
+            Value::Number(_) => match text.parse::<u64>() {
+                Ok(number) => number.into(),
+                Err(_) => bail!("{name} must be a number, not {text:?}"),
+            },
+            Value::Bool(_) => match text.to_ascii_lowercase().as_str() {
+                "true" => true.into(),
+                "false" => false.into(),
+                _ => bail!("{name} must be true or false, not {text:?}"),
+            },
+            // Hubs of release 0.1 take `30M` for 30 months.
+            Value::String(now) if duration::parse(now).is_ok() => {
+                duration::parse(&text).with_context(|| name.clone())?;
+                Value::String(text)
+            }
+            _ => Value::String(text),
+        };
+        match name.split_once('.') {
+            Some((section, member)) => {
+                let section = changes.entry(section).or_insert_with(|| Map::new().into());
+                section[member] = value;
+            }
+            None => drop(changes.insert(name, value)),
+        }
+    }
+    Ok(changes)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn asked(words: &[&str]) -> anyhow::Result<Value> {
+        let mut defaults = settings::defaults(HubName::parse("hub.local").unwrap());
+        defaults.extend(settings::section_defaults());
+        let assignments = words.iter().map(|word| assignment(word).unwrap());
+        Ok(changes(&defaults, assignments.collect())?.into())
+    }
+
+    #[test]
+    fn values_have_the_kind_of_their_setting() {
+        let words = [
+            "limits.max_twin_depth=12",
+            "limits.max_policies=default",
+            "retention.partition_size=20 GiB",
+            "aliases=10.0.0.1, 10.0.0.2",
+            "events=",
+            "name=12",
+            "mqtt.plaintext=true",
+            "throttle.mode=count",
+        ];
+        let expected = json!({
+            "limits": { "max_twin_depth": 12, "max_policies": null },
+            "retention": { "partition_size": "20 GiB" },
+            "aliases": ["10.0.0.1", "10.0.0.2"],
+            "events": [],
+            "name": "12",
+            "mqtt": { "plaintext": true },
+            "throttle": { "mode": "count" },
+        });
+        assert_eq!(asked(&words).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_caller_whose_host_name_is_gone_gets_the_name_of_the_hub() {
+        let now = settings::each(&json!({"name": "hub.local", "aliases": ["10.0.0.1"]}));
+        let replacement = |host| replacement_host(&now, &HubName::parse(host).unwrap());
+        assert_eq!(replacement("HUB.local"), None);
+        assert_eq!(replacement("10.0.0.1"), None);
+        assert_eq!(replacement("10.0.0.2"), Some("hub.local"));
+    }
+
+    #[test]
+    fn what_is_no_setting_or_no_number_is_refused_before_the_hub_is_asked() {
+        for word in [
+            "limits.max_twin_dept=1",
+            "limits=1",
+            "mqtt.plaintext=1",
+            "limits.max_twin_depth=x",
+        ] {
+            assert!(asked(&[word]).is_err(), "{word}");
+        }
+        let refused = format!("{:#}", asked(&["retention.age=30M"]).unwrap_err());
+        let told = "retention.age: `30M` may mean minutes or months";
+        assert!(refused.starts_with(told), "{refused}");
+        assert!(asked(&["retention.age=30m", "name=30M"]).is_ok());
+        assert!(assignment("limits.max_twin_depth").is_err());
+        assert!(assignment("=12").is_err());
+    }
+}

@@ -1,0 +1,157 @@
+//! `roost import`
+
+mod mosquitto;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail, ensure};
+use clap::Args;
+use roost::output::{Paint, one_line, say};
+use roost::{backup, files};
+
+use crate::service::{ServiceClient, TargetArgs};
+use crate::transfer::{Import, Imported};
+
+/// Where errors go when the devices come from no file.
+const ERRORS: &str = "roost-import.errors";
+
+const EXAMPLES: &str = "\
+Examples:
+  roost import devices.txt
+  roost import devices.txt --errors failed.txt
+  roost import devices.txt --first-line 250001     go on where an import was interrupted
+  roost import - < devices.txt
+  roost import --mosquitto-passwords /etc/mosquitto/passwd --profile device
+
+The file is what `roost export` or an export of an Azure IoT hub gives: one JSON document a line,
+each a device or a module, with an importMode if it is to be anything but createOrUpdate. Documents
+over several lines, a list of them, what `az iot hub state export` writes, and a table whose first
+line names the columns (id, status, …) are read as well.";
+
+/// Create, change or delete devices as a file says
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ImportArgs {
+    /// The file, as an export writes it; `-` is standard input
+    #[arg(value_name = "FILE", required_unless_present = "mosquitto_passwords")]
+    file: Option<PathBuf>,
+
+    /// Instead, make each user of a mosquitto password file a device that keeps its password
+    #[arg(long, value_name = "FILE", requires = "profile", conflicts_with_all = ["file", "errors", "first_line"])]
+    mosquitto_passwords: Option<PathBuf>,
+
+    /// The profile of these devices (`roost profile list`)
+    #[arg(
+        long,
+        value_name = "NAME",
+        requires = "mosquitto_passwords",
+        conflicts_with = "file"
+    )]
+    profile: Option<String>,
+
+    /// Where to write the lines that failed, and why [default: FILE.errors]
+    #[arg(long, value_name = "FILE")]
+    errors: Option<PathBuf>,
+
+    /// Begin at this line
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    first_line: u64,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ImportArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        if let (Some(passwords), Some(profile)) = (&self.mosquitto_passwords, &self.profile) {
+            let client = ServiceClient::new(&self.target.resolve()?)?;
+            return mosquitto::import(&client, passwords, profile).await;
+        }
+        let file = self.file.context("name a file to import")?;
+        ensure!(
+            !backup::is_backup(&file),
+            "{} is a backup, not a list of devices: `roost restore` reads it",
+            files::shown(&file, "input")
+        );
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let errors = self.errors.unwrap_or_else(|| errors_beside(&file));
+        let import = Import::new(client, &file, &errors, self.first_line)?;
+        let imported = import.run().await?;
+        if !imported.passed_over.is_empty() {
+            let parts = imported.passed_over.join(" and ");
+            let parts = one_line(&parts);
+            eprintln!("the file's {parts} do not describe devices, and were not imported");
+        }
+        let keys = match imported.new_keys {
+            0 => None,
+            1 => Some(
+                "1 device had no key in the file and got a new one, which it does not know".into(),
+            ),
+            more => Some(format!(
+                "{more} devices had no keys in the file and got new ones, which they do not know"
+            )),
+        };
+        let all = amount(imported.all, &imported);
+        let failed = imported.failed + imported.unlisted;
+        if failed > 0 {
+            keys.iter().for_each(|keys| eprintln!("{keys}"));
+            let (told, causes) = (files::shown(&errors, "output"), &imported.causes);
+            bail!("{failed} of {all} failed; {told} says which and why{causes}");
+        }
+        let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
+        say!("{} {all}{keys}", Paint::stdout().good("imported"));
+        Ok(())
+    }
+}
+
+/// A pipe has no folder.
+fn errors_beside(file: &Path) -> PathBuf {
+    if files::is_standard(file) || file.starts_with("/dev") || file.starts_with("/proc") {
+        ERRORS.into()
+    } else {
+        files::beside(file, ".errors")
+    }
+}
+
+/// `1 line`, `2 lines`; `2 devices` when lines say nothing of their number.
+fn amount(all: u64, imported: &Imported) -> String {
+    match (all, imported.one_a_line) {
+        (1, true) => "1 line".to_owned(),
+        (all, true) => format!("{all} lines"),
+        (1, false) => "1 device".to_owned(),
+        (all, false) => format!("{all} devices and modules"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_go_where_a_file_can_be() {
+        for (file, errors) in [
+            ("devices.txt", "devices.txt.errors"),
+            ("-", ERRORS),
+            ("/dev/fd/63", ERRORS),
+        ] {
+            assert_eq!(errors_beside(Path::new(file)), Path::new(errors));
+        }
+    }
+
+    #[test]
+    fn one_is_not_counted_like_many() {
+        let of = |all, one_a_line| {
+            let imported = Imported {
+                all,
+                one_a_line,
+                ..Imported::default()
+            };
+            amount(all, &imported)
+        };
+        assert_eq!([of(1, true), of(0, true)], ["1 line", "0 lines"]);
+        assert_eq!(
+            [of(1, false), of(2, false)],
+            ["1 device", "2 devices and modules"]
+        );
+    }
+}

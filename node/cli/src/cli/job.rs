@@ -1,0 +1,214 @@
+//! `roost job …`
+
+mod create;
+mod show;
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::output::{Table, json, say, tell, value_text};
+use roost_model::job::JobId;
+use serde_json::{Value, json};
+
+use crate::service::{ServiceClient, TargetArgs};
+pub(super) use show::print_preview;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost job create interval --where \"tags.site = 'north'\" --desired '{\"interval\": 60}' --wait
+  roost job create reboot --devices pumps.txt --method reboot --start 2027-03-01T02:00:00Z --for 2h
+  roost job create fw-2.1 --where '*' --desired '{\"fw\": \"${file:firmware/2.1}\"}' --waves 10,10%,100% --abort-at 5%
+  roost job watch fw-2.1
+  roost job devices fw-2.1 --status failed
+  roost job retry fw-2.1 fw-2.1-again";
+const PAGE_RECORDS: usize = 1000;
+
+/// Update the twins of many devices, or call a method on them, at once or as a rollout
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct JobArgs {
+    #[command(subcommand)]
+    command: JobCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum JobCommand {
+    Create(Box<create::CreateArgs>),
+    /// List jobs, the newest first
+    List {
+        /// Only those with this status
+        #[arg(long, value_parser = ["queued", "running", "completed", "failed", "cancelled"])]
+        status: Option<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show a job with its counts
+    Show(Named),
+    /// Follow a job until it ends or pauses; status 1 unless every device has succeeded
+    Watch(Named),
+    /// Let no further device start; those that have started go on
+    Pause(Named),
+    /// Let a paused job go on; a rollout counts its failures anew
+    Resume(Named),
+    /// Cancel a job; what it has done to devices stays
+    Cancel(Named),
+    /// List a job's devices with their outcomes
+    Devices {
+        #[command(flatten)]
+        job: Named,
+        /// Only those with this status
+        #[arg(long, value_parser = ["pending", "running", "completed", "failed", "canceled"])]
+        status: Option<String>,
+    },
+    /// Create a job that does the same for the devices that have failed
+    Retry {
+        #[command(flatten)]
+        job: Named,
+        /// The id of the new job
+        new_id: JobId,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// The job's id
+    id: JobId,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct Common {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl JobArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            JobCommand::Create(args) => args.execute().await,
+            JobCommand::List { status, common } => list(&common, status.as_deref()).await,
+            JobCommand::Show(job) => show::print(
+                &read(&job.common.connect()?, &job.id).await?,
+                job.common.json,
+            ),
+            JobCommand::Watch(job) => {
+                show::watch(&job.common.connect()?, &job.id, job.common.json).await
+            }
+            JobCommand::Pause(job) => job.control("pause").await,
+            JobCommand::Resume(job) => job.control("resume").await,
+            JobCommand::Cancel(job) => job.control("cancel").await,
+            JobCommand::Devices { job, status } => job.devices(status.as_deref()).await,
+            JobCommand::Retry { job, new_id } => job.retry(&new_id).await,
+        }
+    }
+}
+
+impl Common {
+    fn connect(&self) -> anyhow::Result<ServiceClient> {
+        Ok(ServiceClient::new(&self.target.resolve()?)?)
+    }
+}
+
+impl Named {
+    async fn control(&self, verb: &str) -> anyhow::Result<()> {
+        let (client, path) = (
+            self.common.connect()?,
+            ["jobs", "v2", self.id.as_str(), verb],
+        );
+        let job = client
+            .send_json(Method::POST, &path, &json!({}))
+            .await?
+            .json()
+            .await?;
+        show::print(&job, self.common.json)
+    }
+
+    async fn retry(&self, new_id: &JobId) -> anyhow::Result<()> {
+        let client = self.common.connect()?;
+        let old = read(&client, &self.id).await?;
+        let mut new = json!({"retryOf": self.id.as_str()});
+        for field in [
+            "type",
+            "updateTwin",
+            "cloudToDeviceMethod",
+            "maxExecutionTimeInSeconds",
+            "rollout",
+        ] {
+            new[field] = old[field].clone();
+        }
+        if new["rollout"].is_object() {
+            new["rollout"]["continuous"] = false.into();
+        }
+        let job = client
+            .create_or_preview(&["jobs", "v2", new_id.as_str()], &new, false)
+            .await?;
+        show::print(&job, self.common.json)
+    }
+
+    async fn devices(&self, status: Option<&str>) -> anyhow::Result<()> {
+        let client = self.common.connect()?;
+        read(&client, &self.id).await?;
+        let mut query = format!(
+            "SELECT * FROM devices.jobs WHERE jobId = '{}'",
+            self.id.as_str().replace('\'', "''")
+        );
+        query.extend(status.map(|status| format!(" AND status = '{status}'")));
+        let (mut table, mut token) = (
+            Table::new(["device", "status", "wave", "attempts", "outcome"]),
+            None,
+        );
+        loop {
+            let page = client.query(&query, PAGE_RECORDS, token.as_deref()).await?;
+            for record in &page.rows {
+                match self.common.json {
+                    true => say!("{}", json(record)?),
+                    false => table.row(show::record(record)),
+                }
+            }
+            token = page.continuation;
+            if token.is_none() {
+                break;
+            }
+        }
+        if !self.common.json {
+            tell!("{table}");
+        }
+        Ok(())
+    }
+}
+
+async fn read(client: &ServiceClient, id: &JobId) -> anyhow::Result<Value> {
+    Ok(client
+        .get(&["jobs", "v2", id.as_str()], &[])
+        .await?
+        .json()
+        .await?)
+}
+
+async fn list(common: &Common, status: Option<&str>) -> anyhow::Result<()> {
+    let jobs = common
+        .connect()?
+        .list_jobs(status.unwrap_or_default())
+        .await?;
+    if common.json {
+        for job in &jobs {
+            say!("{}", json(job)?);
+        }
+        return Ok(());
+    }
+    let mut table = Table::new(["job", "start", "status", "devices"]);
+    for job in &jobs {
+        let id = value_text(&job["jobId"]);
+        table.row([
+            id,
+            value_text(&job["startTime"]),
+            show::state(job),
+            show::counts(job),
+        ]);
+    }
+    tell!("{table}");
+    Ok(())
+}

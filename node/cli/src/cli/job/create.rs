@@ -1,0 +1,223 @@
+//! `roost job create`
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use clap::{ArgGroup, Args};
+use roost::files;
+use roost_model::Timestamp;
+use roost_model::text::is_blank;
+use serde::Serialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::{Named, show};
+use crate::cli::{duration, input};
+
+/// Create a job
+#[derive(Debug, Args)]
+#[command(
+    group(ArgGroup::new("targets").required(true).args(["condition", "devices"])),
+    group(ArgGroup::new("action").required(true).multiple(true).args(["desired", "tags", "method"])),
+)]
+pub(super) struct CreateArgs {
+    /// The devices that meet this condition of a query; `*` for all
+    #[arg(long = "where", value_name = "CONDITION")]
+    condition: Option<String>,
+    /// The devices in this file, one id a line
+    #[arg(long, value_name = "FILE")]
+    devices: Option<PathBuf>,
+
+    /// Merge this into the desired properties: JSON, or a file with it
+    #[arg(long, value_name = "JSON")]
+    desired: Option<String>,
+    /// Merge this into the tags
+    #[arg(long, value_name = "JSON")]
+    tags: Option<String>,
+    /// Call this direct method
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["desired", "tags"])]
+    method: Option<String>,
+    /// The method's payload
+    #[arg(long, value_name = "JSON", requires = "method")]
+    payload: Option<String>,
+    /// How long a device may take to answer the method [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "method")]
+    response_timeout: Option<Duration>,
+
+    /// When it begins, such as 2027-03-01T02:00:00Z [default: now]
+    #[arg(long, value_name = "TIME", value_parser = Timestamp::parse_iso)]
+    start: Option<Timestamp>,
+    /// Its time limit [default: 1h, and 30 days for a rollout]
+    #[arg(long = "for", value_name = "TIME", value_parser = duration)]
+    limit: Option<Duration>,
+
+    /// Devices that start in a minute
+    #[arg(long, value_name = "COUNT", help_heading = "Rollout")]
+    rate: Option<u32>,
+    /// Running totals, such as 10,10%,100%
+    #[arg(long, value_delimiter = ',', help_heading = "Rollout")]
+    waves: Option<Vec<String>>,
+    /// The pause between two waves
+    #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Rollout")]
+    soak: Option<Duration>,
+    /// Pause when more than this share of the ended devices have failed, such as 5%
+    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Rollout")]
+    abort_at: Option<f64>,
+    /// A device is running until its twin meets this condition
+    #[arg(long, value_name = "CONDITION", help_heading = "Rollout")]
+    succeed_when: Option<String>,
+    /// A device has failed when its twin meets this condition
+    #[arg(long, value_name = "CONDITION", help_heading = "Rollout")]
+    fail_when: Option<String>,
+    /// All of the field `rollout`: JSON, or a file with it. The options above win over it
+    #[arg(long, value_name = "JSON", help_heading = "Rollout")]
+    rollout: Option<String>,
+
+    /// Only count the devices
+    #[arg(long)]
+    dry_run: bool,
+    /// Follow the job as `roost job watch` does
+    #[arg(long, conflicts_with = "dry_run")]
+    wait: bool,
+
+    #[command(flatten)]
+    job: Named,
+}
+
+type Raw = Option<Box<RawValue>>;
+
+/// Users' JSON is passed on as it was written.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Body {
+    #[serde(rename = "type")]
+    kind: &'static str,
+    query_condition: Option<String>,
+    device_ids: Option<Vec<String>>,
+    update_twin: Twin,
+    cloud_to_device_method: Method,
+    start_time: Option<String>,
+    max_execution_time_in_seconds: Option<u64>,
+    rollout: Option<Value>,
+}
+
+#[derive(Serialize)]
+struct Twin {
+    tags: Raw,
+    properties: Properties,
+}
+
+#[derive(Serialize)]
+struct Properties {
+    desired: Raw,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Method {
+    method_name: Option<String>,
+    payload: Raw,
+    response_timeout_in_seconds: Option<u64>,
+}
+
+impl CreateArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let (body, Named { id, common }) = (self.body()?, &self.job);
+        let client = common.connect()?;
+        let job = client
+            .create_or_preview(&["jobs", "v2", id.as_str()], &body, self.dry_run)
+            .await?;
+        match (self.dry_run, self.wait) {
+            (true, _) => show::print_preview(&job, common.json),
+            (_, true) => show::watch(&client, id, common.json).await,
+            _ => show::print(&job, common.json),
+        }
+    }
+
+    fn body(&self) -> anyhow::Result<Body> {
+        let raw = |option, given: &Option<String>| {
+            given
+                .as_deref()
+                .map(|text| input::json(option, text))
+                .transpose()
+        };
+        Ok(Body {
+            kind: if self.method.is_some() {
+                "scheduleDeviceMethod"
+            } else {
+                "scheduleUpdateTwin"
+            },
+            query_condition: self.condition.clone(),
+            device_ids: self.devices.as_deref().map(read_ids).transpose()?,
+            update_twin: Twin {
+                tags: raw("--tags", &self.tags)?,
+                properties: Properties {
+                    desired: raw("--desired", &self.desired)?,
+                },
+            },
+            cloud_to_device_method: Method {
+                method_name: self.method.clone(),
+                payload: raw("--payload", &self.payload)?,
+                response_timeout_in_seconds: self.response_timeout.map(|time| time.as_secs()),
+            },
+            start_time: self.start.map(Timestamp::to_iso),
+            max_execution_time_in_seconds: self.limit.map(|time| time.as_secs().max(1)),
+            rollout: self.rollout()?,
+        })
+    }
+
+    fn rollout(&self) -> anyhow::Result<Option<Value>> {
+        let mut rollout = Value::Null;
+        if let Some(given) = &self.rollout {
+            rollout = serde_json::from_str(input::json("--rollout", given)?.get())?;
+            ensure!(rollout.is_object(), "--rollout must be a JSON object");
+        }
+        let options = [
+            ("ratePerMinute", json!(self.rate)),
+            ("waves", json!(self.waves)),
+            ("soakSeconds", json!(self.soak.map(|time| time.as_secs()))),
+            ("succeedWhen", json!(self.succeed_when)),
+            ("failWhen", json!(self.fail_when)),
+        ];
+        for (field, value) in options.into_iter().filter(|(_, value)| !value.is_null()) {
+            rollout[field] = value;
+        }
+        if let Some(percent) = self.abort_at {
+            let abort = &mut rollout["abort"];
+            ensure!(
+                abort.is_null() || abort.is_object(),
+                "abort in --rollout must be a JSON object"
+            );
+            abort["failedPercent"] = percent.into();
+        }
+        Ok(Some(rollout).filter(Value::is_object))
+    }
+}
+
+fn read_ids(file: &Path) -> anyhow::Result<Vec<String>> {
+    let text = files::read(file)?;
+    let lines = (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim_matches(is_blank).is_empty());
+    let id = |(number, line): (u64, &str)| {
+        let id = input::device_id(line.trim_matches(is_blank).trim_matches('"'));
+        Ok(id
+            .with_context(|| format!("line {number} of {}", files::shown(file, "input")))?
+            .to_string())
+    };
+    lines.map(id).collect()
+}
+
+fn percent(text: &str) -> Result<f64, &'static str> {
+    let number = text
+        .trim()
+        .trim_end_matches('%')
+        .trim()
+        .replace(',', ".")
+        .parse()
+        .ok();
+    number
+        .filter(|number| (0.0..=100.0).contains(number))
+        .ok_or("expected 0% to 100%")
+}

@@ -1,0 +1,166 @@
+//! Prints jobs and their records, and follows a job to its end.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{bail, ensure};
+use roost::output::{Bar, pretty_json, say, value_text};
+use roost_model::job::JobId;
+use serde_json::Value;
+
+use crate::service::ServiceClient;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A node or a leader may be away this long while a job is followed.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::Result<()> {
+    if as_json {
+        say!("{}", pretty_json(preview)?);
+        return Ok(());
+    }
+    let list = |field: &str| {
+        Vec::from_iter(
+            preview[field]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(value_text),
+        )
+        .join(", ")
+    };
+    print_fields([
+        ("devices", value_text(&preview["deviceCount"])),
+        ("connected", value_text(&preview["connectedCount"])),
+        ("would fail", value_text(&preview["refusedCount"])),
+        ("waves", list("waves")),
+        ("such as", list("sample")),
+    ]);
+    say!("this was a dry run; nothing has changed");
+    Ok(())
+}
+
+pub(super) fn print(job: &Value, as_json: bool) -> anyhow::Result<()> {
+    if as_json {
+        say!("{}", pretty_json(job)?);
+        return Ok(());
+    }
+    print_fields([
+        ("job", value_text(&job["jobId"])),
+        ("status", state(job)),
+        ("reason", value_text(&job["rolloutStatus"]["reason"])),
+        ("where", value_text(&job["queryCondition"])),
+        ("retry of", value_text(&job["retryOf"])),
+        ("twin", value_text(&job["updateTwin"])),
+        ("method", value_text(&job["cloudToDeviceMethod"])),
+        ("rollout", value_text(&job["rollout"])),
+        ("start", value_text(&job["startTime"])),
+        ("end", value_text(&job["endTime"])),
+        ("devices", counts(job)),
+    ]);
+    Ok(())
+}
+
+fn print_fields<const N: usize>(fields: [(&str, String); N]) {
+    for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
+        say!("{name:<11} {value}");
+    }
+}
+
+pub(super) fn state(job: &Value) -> String {
+    let (status, rollout) = (value_text(&job["status"]), &job["rolloutStatus"]);
+    match (
+        rollout["state"].as_str(),
+        job["rollout"]["waves"].as_array(),
+    ) {
+        (Some(state @ ("running" | "soaking" | "paused")), Some(waves)) => {
+            format!("{state} in wave {} of {}", rollout["wave"], waves.len())
+        }
+        (Some(state @ ("paused" | "aborted")), _) => state.to_owned(),
+        _ => status,
+    }
+}
+
+pub(super) fn counts(job: &Value) -> String {
+    let kinds = ["succeeded", "failed", "running", "pending", "canceled"]
+        .map(|kind| (kind, count(job, kind)));
+    let present = kinds.iter().filter(|(_, count)| *count > 0);
+    match Vec::from_iter(present.map(|(kind, count)| format!("{count} {kind}"))).join(", ") {
+        none if none.is_empty() => "none".to_owned(),
+        counts => counts,
+    }
+}
+
+fn count(job: &Value, kind: &str) -> u64 {
+    job["deviceJobStatistics"][format!("{kind}Count")]
+        .as_u64()
+        .unwrap_or_default()
+}
+
+/// A row of `roost job devices`.
+pub(super) fn record(record: &Value) -> [String; 5] {
+    let mut name = value_text(&record["deviceId"]);
+    name.extend(
+        record["moduleId"]
+            .as_str()
+            .map(|module| format!("/{module}")),
+    );
+    let outcome = match &record["error"] {
+        Value::Null => value_text(&record["outcome"]["deviceMethodResponse"]),
+        error => format!(
+            "{}: {}",
+            value_text(&error["code"]),
+            value_text(&error["description"])
+        ),
+    };
+    [
+        name,
+        value_text(&record["status"]),
+        value_text(&record["wave"]),
+        value_text(&record["attempts"]),
+        outcome,
+    ]
+}
+
+/// # Errors
+/// The job pauses, or ends with a device that has not succeeded.
+pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> anyhow::Result<()> {
+    let (bar, mut shown, mut answered) = (Bar::devices(0), String::new(), None::<Instant>);
+    let job = loop {
+        match super::read(client, id).await {
+            Ok(job) if job["endTime"].is_string() || job["rolloutStatus"]["state"] == "paused" => {
+                break job;
+            }
+            Ok(job) if job["status"] == "unknown" => bail!("{id} is an import or export job"),
+            Ok(job) => {
+                let total = count(&job, "device");
+                bar.at_of(
+                    total - count(&job, "pending") - count(&job, "running"),
+                    total,
+                );
+                if std::mem::replace(&mut shown, state(&job)) != shown {
+                    bar.note(&shown);
+                }
+                answered = Some(Instant::now());
+            }
+            Err(_) if answered.is_some_and(|at| at.elapsed() < OUTAGE_TIMEOUT) => {}
+            Err(error) => return Err(error),
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    drop(bar);
+    print(&job, as_json)?;
+    ensure!(
+        job["endTime"].is_string(),
+        "the job is paused: `roost job resume` lets it go on"
+    );
+    if count(&job, "device") == 0 {
+        eprintln!("warning: the job has found no device");
+    }
+    let is_success =
+        job["status"] == "completed" && count(&job, "succeeded") == count(&job, "device");
+    ensure!(
+        is_success,
+        "not every device has succeeded: `roost job devices` lists the outcomes"
+    );
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! `roost lag`
+
+use anyhow::bail;
+use clap::Args;
+use roost::output::{Table, pretty_json, say, tell};
+use roost_admin::monitor::{ConsumerGroupLag, ConsumerLag, LagBasis};
+
+use crate::service::{Received, ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost lag                    all consumer groups
+  roost lag billing            one group, partition by partition
+  roost lag --json | jq .consumerGroups
+
+A group's position is its checkpoint in the hub. Without one it is what the hub has sent to the group's reader.";
+
+/// Show how far the consumer groups are behind the end of the event stream
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct LagArgs {
+    /// Show this consumer group's partitions
+    group: Option<String>,
+
+    /// Print the lag as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl LagArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let query: Vec<_> = self
+            .group
+            .iter()
+            .map(|name| ("consumerGroup", name.as_str()))
+            .collect();
+        let lag: Received<ConsumerLag> =
+            match client.get(&["messages", "events", "lag"], &query).await {
+                Err(error) if error.is_not_found() && self.group.is_none() => {
+                    bail!("this node runs a release that does not measure lag: upgrade it")
+                }
+                answer => answer?.json().await?,
+            };
+        match (self.json, &self.group, lag.consumer_groups.first()) {
+            (true, ..) => say!("{}", pretty_json(&lag)?),
+            (false, Some(_), Some(group)) if !group.partitions.is_empty() => {
+                tell!("{}", partitions(group))
+            }
+            (false, ..) => tell!("{}", groups(&lag.consumer_groups)),
+        }
+        for node in &lag.unavailable_nodes {
+            eprintln!("node {node} does not answer: the readers that it serves are missing");
+        }
+        Ok(())
+    }
+}
+
+fn groups(groups: &[ConsumerGroupLag]) -> Table {
+    let mut table = Table::new(["GROUP", "UNREAD", "OLDEST", "READERS", "POSITION"]);
+    for group in groups {
+        let readers: u32 = group.partitions.iter().map(|lag| lag.readers).sum();
+        let mut bases: Vec<_> = group.partitions.iter().map(|lag| lag.basis).collect();
+        bases.sort_unstable();
+        bases.dedup();
+        let bases: Vec<_> = bases.into_iter().map(basis).collect();
+        table.row([
+            group.name.clone(),
+            group
+                .events
+                .map_or_else(|| "-".to_owned(), |events| events.to_string()),
+            age(group.age_seconds),
+            readers.to_string(),
+            match bases.is_empty() {
+                true => "unknown: no checkpoint and no reader".to_owned(),
+                false => bases.join(", "),
+            },
+        ]);
+    }
+    table
+}
+
+fn partitions(group: &ConsumerGroupLag) -> Table {
+    let mut table = Table::new([
+        "PARTITION",
+        "NEXT",
+        "UNREAD",
+        "OLDEST",
+        "EXPIRED",
+        "READERS",
+        "POSITION",
+    ]);
+    for lag in &group.partitions {
+        table.row([
+            lag.partition.to_string(),
+            lag.next_sequence_number.to_string(),
+            lag.events.to_string(),
+            age(lag.age_seconds),
+            lag.expired_events.to_string(),
+            lag.readers.to_string(),
+            basis(lag.basis).to_owned(),
+        ]);
+    }
+    table
+}
+
+fn basis(basis: LagBasis) -> &'static str {
+    match basis {
+        LagBasis::Checkpoint => "checkpoint",
+        LagBasis::Reader => "attached reader",
+        LagBasis::Departed => "reader that has left",
+    }
+}
+
+fn age(seconds: Option<f64>) -> String {
+    match seconds.map(|seconds| seconds as u64) {
+        None => "-".to_owned(),
+        Some(seconds @ ..120) => format!("{seconds}s"),
+        Some(seconds @ 120..7200) => format!("{}m", seconds / 60),
+        Some(seconds) => format!("{}h", seconds / 3600),
+    }
+}

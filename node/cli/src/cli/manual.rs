@@ -1,0 +1,29 @@
+//! `roost manual`
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::{Args, CommandFactory};
+use roost::output::say;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost manual ~/.local/share/man/man1 && man roost-device-create";
+
+/// Write the manual pages of all commands
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ManualArgs {
+    /// Folder for them; it is made if it is not there
+    folder: PathBuf,
+}
+
+impl ManualArgs {
+    pub(super) fn execute(self) -> anyhow::Result<()> {
+        let place = || format!("cannot write into {}", self.folder.display());
+        std::fs::create_dir_all(&self.folder).with_context(place)?;
+        clap_mangen::generate_to(super::Cli::command(), &self.folder).with_context(place)?;
+        say!("manual pages are in {}", self.folder.display());
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! `roost method invoke`
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use reqwest::Method;
+use roost::output::{Paint, json, pretty_json, say};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::cli::duration;
+use crate::cli::identity::IdentityArgs;
+use crate::cli::input;
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost method invoke thermostat-1 reboot
+  roost method invoke thermostat-1 setInterval --payload '{\"seconds\": 10}'
+  roost method invoke gateway --module filter reset --connect-timeout 1m
+  echo '[1, 2]' | roost method invoke thermostat-1 calibrate --payload -
+
+A device is called at most once. The exit code is 1 when it is not online within the connect timeout
+or does not answer within the response timeout; whatever status the device answers with is printed.";
+
+/// Have a device do something, and print its answer
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct InvokeArgs {
+    #[command(flatten)]
+    identity: IdentityArgs,
+
+    /// Name of the method, as the device knows it
+    method: String,
+
+    /// JSON for the device, or a file with it; `-` is standard input. Text has quotes of its own: '"text"'.
+    /// Without it the device gets an empty body
+    #[arg(long, value_name = "JSON")]
+    payload: Option<String>,
+
+    /// How long to wait for a device that is not online, up to 5m, in whole seconds
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "0s")]
+    connect_timeout: Duration,
+
+    /// How long the device may take to answer, 5s to 5m, in whole seconds
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "30s")]
+    response_timeout: Duration,
+
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Request<'a> {
+    method_name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload: Option<&'a RawValue>,
+    connect_timeout_in_seconds: u64,
+    response_timeout_in_seconds: u64,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+struct Answer {
+    status: i32,
+    payload: Box<RawValue>,
+}
+
+impl InvokeArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let payload = self.payload.as_deref();
+        let payload = payload.map(|given| input::json("the payload", given));
+        let payload = payload.transpose()?;
+        let request = Request {
+            method_name: &self.method,
+            payload: payload.as_deref(),
+            connect_timeout_in_seconds: self.connect_timeout.as_secs(),
+            response_timeout_in_seconds: self.response_timeout.as_secs(),
+        };
+        let identity = self.identity.identity();
+        let path = self.identity.twin_path(&["methods"]);
+        let began = Instant::now();
+        let longest = self.connect_timeout + self.response_timeout + Duration::from_secs(15);
+        let answer = client
+            .send_json_within(Method::POST, &path, &request, longest)
+            .await?;
+        let answer: Answer = answer.json().await?;
+        if self.json {
+            say!("{}", json(&answer)?);
+            return Ok(());
+        }
+        let paint = Paint::stdout();
+        let took = began.elapsed().as_millis();
+        say!(
+            "{} answered {} after {took} ms",
+            identity,
+            paint.strong(&answer.status)
+        );
+        let payload: serde_json::Value = serde_json::from_str(answer.payload.get())?;
+        if !payload.is_null() {
+            say!("{}", pretty_json(&payload)?);
+        }
+        Ok(())
+    }
+}

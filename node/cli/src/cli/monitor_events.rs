@@ -1,0 +1,246 @@
+//! `roost monitor-events`
+//!
+//! The node merges and filters the partitions. Where it cannot, each partition has a reader and a stream of its own.
+//! Events pass one bounded queue in front of the printer, so a slow terminal slows the readers down.
+
+mod merged;
+mod partition;
+mod render;
+
+use anyhow::bail;
+use clap::{Args, ValueEnum};
+use roost::output::{Paint, json, tell};
+use roost_model::{DeviceId, MessageSource};
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::sync::mpsc;
+
+use self::partition::{PartitionReader, Start};
+use self::render::Renderer;
+use crate::cli::input::device_id;
+use crate::service::{Follower, ServiceClient, TargetArgs};
+
+/// Events that may wait for the printer.
+const QUEUE: usize = 256;
+/// The most devices, and bytes of text, that a node filters by.
+const MAX_SERVER_DEVICES: usize = 100;
+const MAX_SERVER_TEXT_BYTES: usize = 256;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost monitor-events                           what devices send from now on
+  roost monitor-events --from earliest           everything that is still kept, then what comes
+  roost monitor-events --device thermostat-1 --device thermostat-2
+  roost monitor-events --source Telemetry --text overheated
+  roost monitor-events --json | jq .bodyText
+  roost monitor-events --from earliest --count 100 --json > first-hundred.jsonl
+
+Events of one device come in order; events of different partitions come as they arrive.";
+
+/// Print the events that devices send, live
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct MonitorEventsArgs {
+    /// Where to begin
+    #[arg(long, value_enum, default_value_t = From::Latest)]
+    from: From,
+
+    /// Only events of this device; may be given again
+    #[arg(long, value_name = "ID", value_parser = device_id)]
+    device: Vec<DeviceId>,
+
+    /// Only this partition; may be given again
+    #[arg(long, value_name = "NUMBER")]
+    partition: Vec<u16>,
+
+    /// Only events of this source, such as Telemetry or twinChangeEvents; may be given again
+    #[arg(long, value_name = "NAME", value_parser = source)]
+    source: Vec<MessageSource>,
+
+    /// Only events whose body, or an application property as name=value, contains this text, in any case
+    #[arg(long)]
+    text: Option<String>,
+
+    /// Print each event as one line of JSON
+    #[arg(long)]
+    json: bool,
+
+    /// Show system properties too
+    #[arg(long, short)]
+    verbose: bool,
+
+    /// Exit after this many events
+    #[arg(long, value_name = "NUMBER")]
+    count: Option<u64>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum From {
+    Earliest,
+    Latest,
+}
+
+/// The hub's event stream, as far as it matters here.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct EventStream {
+    partitions: Vec<Partition>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Partition {
+    partition: u16,
+    /// -1 before the first event.
+    last_enqueued_sequence_number: i64,
+}
+
+impl MonitorEventsArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let stream: EventStream = client
+            .get(&["messages", "events"], &[])
+            .await?
+            .json()
+            .await?;
+        let known: Vec<u16> = stream.partitions.iter().map(|p| p.partition).collect();
+        if let Some(unknown) = self.partition.iter().find(|number| !known.contains(number)) {
+            bail!(
+                "there is no partition {unknown}; the hub has {}",
+                known.len()
+            );
+        }
+        let starts = self.starts(&stream);
+        if !self.json {
+            eprintln!("{}", Paint::stderr().faint(self.notice(starts.len())));
+        }
+        let (sender, receiver) = mpsc::channel(QUEUE);
+        tokio::select! {
+            printed = self.print(receiver) => printed,
+            failed = self.read(&client, starts, &sender) => failed,
+            _ = tokio::signal::ctrl_c() => Ok(()),
+        }
+    }
+
+    /// The partitions to read. "Latest" is fixed now: what arrives while a stream is being opened is not missed.
+    fn starts(&self, stream: &EventStream) -> Vec<(u16, Start)> {
+        let is_read =
+            |one: &&Partition| self.partition.is_empty() || self.partition.contains(&one.partition);
+        let start =
+            |one: &Partition| match (self.from, u64::try_from(one.last_enqueued_sequence_number)) {
+                (From::Latest, Ok(last)) => (one.partition, Start::After(last)),
+                (From::Earliest, _) | (From::Latest, Err(_)) => (one.partition, Start::Earliest),
+            };
+        stream
+            .partitions
+            .iter()
+            .filter(is_read)
+            .map(start)
+            .collect()
+    }
+
+    /// Resolves only when reading fails for good.
+    async fn read(
+        &self,
+        client: &ServiceClient,
+        mut starts: Vec<(u16, Start)>,
+        events: &mpsc::Sender<Value>,
+    ) -> anyhow::Result<()> {
+        let cursor = (self.from == From::Latest).then(|| merged::cursor(&starts));
+        let follower = Follower::new(client.clone(), merged::PATH, self.query(), cursor);
+        merged::follow(follower, &mut starts, events).await?;
+        let mut readers = tokio::task::JoinSet::new();
+        for (partition, start) in starts {
+            readers.spawn(
+                PartitionReader::new(client.clone(), partition, start, events.clone()).run(),
+            );
+        }
+        first_failure(&mut readers).await
+    }
+
+    /// The filters for the node. [`Self::wants`] applies them again, for the events that it has not filtered.
+    fn query(&self) -> Vec<(&'static str, String)> {
+        let mut query = vec![("from", "earliest".to_owned())];
+        query.extend(
+            self.partition
+                .iter()
+                .map(|number| ("partition", number.to_string())),
+        );
+        query.extend(
+            self.source
+                .iter()
+                .map(|source| ("source", source.name().to_owned())),
+        );
+        if self.device.len() <= MAX_SERVER_DEVICES {
+            query.extend(self.device.iter().map(|id| ("device", id.to_string())));
+        }
+        let text = self
+            .text
+            .clone()
+            .filter(|text| text.len() <= MAX_SERVER_TEXT_BYTES);
+        query.extend(text.map(|text| ("text", text)));
+        query
+    }
+
+    fn notice(&self, partitions: usize) -> String {
+        let from = match self.from {
+            From::Earliest => "the oldest event on",
+            From::Latest => "now on",
+        };
+        format!("reading {partitions} partitions from {from}; Ctrl-C ends")
+    }
+
+    async fn print(&self, mut events: mpsc::Receiver<Value>) -> anyhow::Result<()> {
+        let renderer = Renderer::new(Paint::stdout(), self.verbose);
+        let mut printed = 0;
+        while let Some(event) = events.recv().await {
+            if !self.wants(&event) {
+                continue;
+            }
+            let text = if self.json {
+                format!("{}\n", json(&event)?)
+            } else {
+                renderer.render(&event)
+            };
+            tell!("{text}");
+            printed += 1;
+            if self.count.is_some_and(|count| printed >= count) {
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    fn wants(&self, event: &Value) -> bool {
+        let (device, source) = (render::device_of(event), render::source_of(event));
+        let contains = |text: &String| render::searchable(event).contains(&text.to_lowercase());
+        (self.device.is_empty() || self.device.iter().any(|wanted| wanted.as_str() == device))
+            && (self.source.is_empty() || self.source.iter().any(|wanted| wanted.name() == source))
+            && self.text.as_ref().is_none_or(contains)
+    }
+}
+
+fn source(text: &str) -> Result<MessageSource, String> {
+    let mut sources = MessageSource::ALL.iter().copied();
+    sources
+        .find(|source| source.name().eq_ignore_ascii_case(text))
+        .ok_or_else(|| {
+            let names: Vec<_> = MessageSource::ALL
+                .iter()
+                .map(|source| source.name())
+                .collect();
+            format!("must be one of {}", names.join(", "))
+        })
+}
+
+/// Resolves when a reader gives up; readers don't end otherwise.
+async fn first_failure(readers: &mut tokio::task::JoinSet<anyhow::Error>) -> anyhow::Result<()> {
+    match readers.join_next().await {
+        Some(Ok(error)) => Err(error),
+        Some(Err(error)) => Err(error.into()),
+        None => std::future::pending().await,
+    }
+}

@@ -1,0 +1,105 @@
+//! Reads all partitions as one stream, which the node filters.
+
+use anyhow::Context as _;
+use roost_admin::monitor::StreamPosition;
+use roost_model::ErrorCode;
+use serde_json::Value;
+use tokio::sync::mpsc;
+
+use super::partition::Start;
+use crate::service::{Follower, ServiceError};
+
+pub(super) const PATH: &[&str] = &["messages", "events", "merged"];
+
+/// Passes events on until the node cannot serve the merged stream: it runs an older release, or has too many readers.
+/// Then `starts` say where each partition goes on.
+///
+/// # Errors
+/// The hub refuses for good.
+pub(super) async fn follow(
+    mut follower: Follower,
+    starts: &mut [(u16, Start)],
+    events: &mpsc::Sender<Value>,
+) -> anyhow::Result<()> {
+    let unreadable = "the hub sent an event that is not JSON";
+    let mut failure = follower
+        .open()
+        .await
+        .err()
+        .filter(|error| is_unserved(error) || !error.is_transient());
+    while failure.is_none() {
+        match follower.next().await {
+            Ok(event) if event.name == "position" => {
+                let position: StreamPosition =
+                    serde_json::from_str(&event.data).context(unreadable)?;
+                if position.skipped > 0 {
+                    eprintln!(
+                        "{} events expired before they could be read",
+                        position.skipped
+                    );
+                }
+            }
+            Ok(event) => {
+                events
+                    .send(serde_json::from_str(&event.data).context(unreadable)?)
+                    .await?
+            }
+            Err(error) => failure = Some(error),
+        }
+    }
+    if let Some(error) = failure.filter(|error| !is_unserved(error)) {
+        return Err(error.into());
+    }
+    advance(starts, follower.cursor().unwrap_or_default());
+    Ok(())
+}
+
+fn is_unserved(error: &ServiceError) -> bool {
+    error.is_not_found() || error.is(ErrorCode::ThrottlingException)
+}
+
+/// The cursor at which the partitions begin.
+pub(super) fn cursor(starts: &[(u16, Start)]) -> String {
+    let positions = starts.iter().map(|(partition, start)| match start {
+        Start::Earliest => format!("{partition}:0"),
+        Start::After(last) => format!("{partition}:{}", last + 1),
+    });
+    positions.collect::<Vec<_>>().join(",")
+}
+
+/// Moves the partitions that the cursor names to its positions.
+fn advance(starts: &mut [(u16, Start)], cursor: &str) {
+    for (partition, start) in starts {
+        let prefix = format!("{partition}:");
+        let next = cursor
+            .split(',')
+            .find_map(|pair| pair.strip_prefix(&prefix)?.parse::<u64>().ok());
+        if let Some(last) = next.and_then(|next| next.checked_sub(1)) {
+            *start = Start::After(last);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_go_on_where_the_merged_stream_stopped() {
+        let mut starts = [
+            (0, Start::Earliest),
+            (1, Start::After(4)),
+            (10, Start::Earliest),
+        ];
+        assert_eq!(cursor(&starts), "0:0,1:5,10:0");
+        advance(&mut starts, "0:0,10:8");
+        assert_eq!(
+            starts,
+            [
+                (0, Start::Earliest),
+                (1, Start::After(4)),
+                (10, Start::After(7))
+            ]
+        );
+    }
+}

@@ -1,0 +1,73 @@
+//! `roost node`
+
+use std::path::PathBuf;
+
+use clap::Args;
+use roost::daemon::config::{LogConfig, NodeConfig, unknown_variables};
+use roost::daemon::log::Log;
+use roost::daemon::run;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost config example > node.toml     a commented configuration to start from
+  roost node --config node.toml
+  ROOST_LOG__FILTER=debug roost node --config node.toml
+
+The node logs to standard output and stops cleanly on SIGTERM and Ctrl-C. It is ready when
+GET /readyz of its metrics listener answers 200. After a crash start it again the same way.";
+
+/// Run one node of a cluster
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct NodeArgs {
+    /// Configuration of the node (TOML)
+    #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
+    config: PathBuf,
+}
+
+impl NodeArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let config = NodeConfig::load(&self.config);
+        let log_config = match &config {
+            Ok(config) => config.log.clone(),
+            Err(_) => LogConfig {
+                format: NodeConfig::log_format(&self.config),
+                ..LogConfig::default()
+            },
+        };
+        let log = match (Log::start(&log_config), &config) {
+            (Ok(log), Ok(config)) => log.with_fallback_in(&config.storage.dir),
+            (Ok(log), Err(_)) => log,
+            (Err(error), _) => return Err(config.err().map_or(error, Into::into)),
+        };
+        let outcome = match config {
+            Ok(config) => run_logged(config).await,
+            Err(error) => Err(error.into()),
+        };
+        match &outcome {
+            Ok(()) => drop(log),
+            Err(error) => log.finish_with(error),
+        }
+        exit_at_once(outcome.is_err().into())
+    }
+}
+
+/// Ends the process without the exit handlers of its libraries. Threads of the listeners, the runtime and RocksDB still
+/// run, and would crash on what these handlers free. Everything that must last is synced by now.
+fn exit_at_once(status: i32) -> ! {
+    #[expect(
+        unsafe_code,
+        reason = "the standard library has no exit without handlers"
+    )]
+    // SAFETY: `_exit` takes any number, touches no memory of the process and does not return.
+    unsafe {
+        nix::libc::_exit(status)
+    }
+}
+
+async fn run_logged(config: NodeConfig) -> anyhow::Result<()> {
+    for told in unknown_variables(&config, &super::config::variables()) {
+        tracing::warn!("{told}");
+    }
+    run::run(config).await
+}

@@ -1,0 +1,83 @@
+//! `roost pki issue server`
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use clap::Args;
+use roost::files;
+use roost::output::{one_line, say};
+use roost_model::CertificateFacts;
+use roost_model::x509::certificates_from;
+
+use super::authority::KeyArgs;
+use super::{Where, print_files};
+use crate::pki::{Authority, KeyKind, ServerName};
+
+/// The certificate that devices and back ends see; one may serve all nodes
+#[derive(Debug, Args)]
+pub(super) struct ServerArgs {
+    /// A DNS name that clients dial; may be given again
+    #[arg(long, value_name = "NAME", required_unless_present = "ip")]
+    dns: Vec<ServerName>,
+
+    /// An IP address that clients dial; may be given again
+    #[arg(long, value_name = "ADDRESS")]
+    ip: Vec<std::net::IpAddr>,
+
+    /// Certify the key of the certificate that this one replaces, for devices that pin the server's key
+    #[arg(long)]
+    keep_key: bool,
+
+    #[command(flatten)]
+    key: KeyArgs,
+
+    #[command(flatten)]
+    place: Where,
+}
+
+impl ServerArgs {
+    pub(super) fn execute(self) -> anyhow::Result<()> {
+        let kind = self.key.kind();
+        let authority = Authority::load(&self.place.pki)?.with_keys(kind);
+        let addresses = self.ip.iter().copied().map(ServerName::Address);
+        let names: Vec<ServerName> = self.dns.iter().cloned().chain(addresses).collect();
+        let name = match kind {
+            KeyKind::P256 => "server",
+            // Beside the other: a node shows each client the one that it can read.
+            KeyKind::Rsa(_) => "server-rsa",
+        };
+        let issued = if self.keep_key {
+            let key = self.place.out().join(format!("{name}-key.pem"));
+            let issued = authority.issue_server_for(&key, &names, self.place.lifetime());
+            issued.context("--keep-key requires the key of an earlier certificate")?
+        } else {
+            authority.issue_server(&names, self.place.lifetime())?
+        };
+        let before = facts(&self.place.out().join(format!("{name}.pem")));
+        let files = issued.write(self.place.out(), name)?;
+        print_files(&files);
+        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        say!("names        {}", names.join(", "));
+        if let Some(facts) = facts(&files.certificate) {
+            say!("valid until  {}", facts.not_after);
+        }
+        if let Some(before) = before {
+            let (subject, end) = (one_line(&before.subject), before.not_after);
+            say!("replaced     the one of {subject}, valid until {end}; it has these names only");
+        }
+        if kind != KeyKind::P256 {
+            say!();
+            say!("For clients that read RSA only, beside the other one, in the file of each node:");
+            say!("  [[tls.additional]]");
+            say!("  certificate = \"{name}.pem\"");
+            say!("  key = \"{name}-key.pem\"");
+        }
+        Ok(())
+    }
+}
+
+/// Reads the first certificate in a file, if there is one.
+fn facts(file: &Path) -> Option<CertificateFacts> {
+    let found = certificates_from(&files::read_bytes(file).ok()?).ok()?;
+    CertificateFacts::read(found.first()?).ok()
+}

@@ -1,0 +1,43 @@
+//! `roost pki thumbprint`
+
+use std::path::PathBuf;
+
+use clap::Args;
+use roost::files;
+use roost::output::{one_line, say};
+use roost_model::CertificateFacts;
+use roost_model::x509::{certificates_from, thumbprints};
+
+/// Print the thumbprints of certificates, as `roost device create --thumbprint` takes them
+#[derive(Debug, Args)]
+pub(super) struct ThumbprintArgs {
+    /// Certificates, PEM or DER
+    #[arg(value_name = "FILE", required = true)]
+    certificates: Vec<PathBuf>,
+}
+
+impl ThumbprintArgs {
+    pub(super) fn execute(self) -> anyhow::Result<()> {
+        for (number, file) in self.certificates.iter().enumerate() {
+            let found = certificates_from(&files::read_bytes(file)?)
+                .map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;
+            // The certificates after the first are its CAs.
+            let own = found.first().map_or(&[][..], Vec::as_slice);
+            let facts = CertificateFacts::read(own)
+                .map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;
+            if number > 0 {
+                say!();
+            }
+            say!("certificate  {}", one_line(&facts.subject));
+            say!("valid until  {}", facts.not_after);
+            print(&thumbprints(own));
+        }
+        Ok(())
+    }
+}
+
+/// SHA-1 and SHA-256.
+pub(super) fn print([sha1, sha256]: &[String; 2]) {
+    say!("SHA-256      {sha256}");
+    say!("SHA-1        {sha1}");
+}

@@ -1,0 +1,145 @@
+//! `roost policy …`
+
+mod create;
+mod recover;
+mod rotate_key;
+mod show;
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost_admin::{Policy, PolicyUpdate};
+
+use crate::service::{Received, ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost policy list
+  roost policy create dashboards --rights ServiceConnect
+  roost policy show dashboards                     its connection strings
+  roost policy rotate-key dashboards secondary     then move its users, then rotate primary
+  roost policy update dashboards --rights ServiceConnect,RegistryRead
+  roost policy delete dashboards
+  roost policy recover --config node.toml          as root on a node, when the key is lost
+  roost policy recover --config node.toml --cluster
+
+Rights: RegistryRead, RegistryWrite (includes RegistryRead), ServiceConnect, DeviceConnect.
+A change is in force on all nodes when the command ends. It cuts connections of devices that were
+opened with a key that is gone.";
+
+/// Manage shared access policies and their keys
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct PolicyArgs {
+    #[command(subcommand)]
+    command: PolicyCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum PolicyCommand {
+    List(ListArgs),
+    Show(show::ShowArgs),
+    Create(create::CreateArgs),
+    Update(create::UpdateArgs),
+    Delete(DeleteArgs),
+    RotateKey(rotate_key::RotateKeyArgs),
+    Recover(recover::RecoverArgs),
+}
+
+/// List the policies
+#[derive(Debug, Args)]
+struct ListArgs {
+    /// Print them as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// Delete a policy
+#[derive(Debug, Args)]
+struct DeleteArgs {
+    /// The policy
+    name: String,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl PolicyArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            PolicyCommand::List(args) => args.execute().await,
+            PolicyCommand::Show(args) => args.execute().await,
+            PolicyCommand::Create(args) => args.execute().await,
+            PolicyCommand::Update(args) => args.execute().await,
+            PolicyCommand::Delete(args) => args.execute().await,
+            PolicyCommand::Recover(args) => args.execute(),
+            PolicyCommand::RotateKey(args) => args.execute().await,
+        }
+    }
+}
+
+impl ListArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let policies = list(&client).await?;
+        if self.json {
+            say!("{}", pretty_json(&policies)?);
+            return Ok(());
+        }
+        let mut table = Table::new(["policy", "rights"]);
+        for policy in policies.iter() {
+            table.row([policy.key_name.clone(), policy.rights.clone()]);
+        }
+        tell!("{table}");
+        Ok(())
+    }
+}
+
+impl DeleteArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        client.delete(&["admin", "policies", &self.name]).await?;
+        say!("{} {}", Paint::stdout().good("deleted"), self.name);
+        Ok(())
+    }
+}
+
+async fn list(client: &ServiceClient) -> anyhow::Result<Received<Vec<Policy>>> {
+    Ok(client
+        .get(&["admin", "policies"], &[])
+        .await?
+        .json()
+        .await?)
+}
+
+async fn put(client: &ServiceClient, name: &str, rights: &[String]) -> anyhow::Result<Policy> {
+    let body = PolicyUpdate {
+        rights: Some(rights.join(", ")),
+        ..PolicyUpdate::default()
+    };
+    let path = ["admin", "policies", name];
+    Ok(client
+        .send_json(Method::PUT, &path, &body)
+        .await?
+        .json()
+        .await?)
+}
+
+/// The connection strings that go with the policy's keys.
+fn print(client: &ServiceClient, policy: &Policy) {
+    let paint = Paint::stdout();
+    say!("{}", paint.strong(&policy.key_name));
+    say!("  {:<11}{}", "rights", one_line(&policy.rights));
+    for (label, key) in [
+        ("primary", &policy.primary_key),
+        ("secondary", &policy.secondary_key),
+    ] {
+        let Some(key) = key else { continue };
+        let (host, name) = (client.host(), &policy.key_name);
+        let own = format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
+        say!("  {label:<11}{}", one_line(&own));
+    }
+}

@@ -1,0 +1,40 @@
+//! `roost policy recover`
+
+use std::path::PathBuf;
+
+use clap::Args;
+use roost::daemon::config::NodeConfig;
+use roost::daemon::owner_socket::{KeyRequest, REQUEST_TIMEOUT};
+use roost::output::say;
+use roost_model::HubName;
+
+/// Print the connection string of a hub's owner, or the cluster key; for root on a running node
+#[derive(Debug, Args)]
+pub(super) struct RecoverArgs {
+    /// Configuration of the node on this machine (TOML)
+    #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
+    config: PathBuf,
+
+    /// The hub whose owner's key is lost [default: the first hub]
+    #[arg(long, value_name = "NAME")]
+    hub: Option<HubName>,
+
+    /// Print the cluster key instead
+    #[arg(long, conflicts_with = "hub")]
+    cluster: bool,
+}
+
+impl RecoverArgs {
+    pub(super) fn execute(self) -> anyhow::Result<()> {
+        let config = NodeConfig::load(&self.config)?;
+        let request = match self.cluster {
+            true => KeyRequest::cluster_key(),
+            false => KeyRequest {
+                hub: self.hub,
+                policy: None,
+            },
+        };
+        say!("{}", request.send(&config.storage.dir, REQUEST_TIMEOUT)??);
+        Ok(())
+    }
+}

@@ -1,0 +1,40 @@
+//! `roost policy rotate-key`
+
+use clap::Args;
+use reqwest::Method;
+use roost_admin::Policy;
+
+use super::print;
+use crate::service::{KeyKind, ServiceClient, TargetArgs};
+
+/// Replace one key of a policy by a new one
+///
+/// Clients with the old key are refused. These commands themselves use the primary key of iothubowner that
+/// `roost dev` has written down: in a development cluster rotate the secondary one.
+#[derive(Debug, Args)]
+pub(super) struct RotateKeyArgs {
+    /// The policy
+    name: String,
+
+    /// The key to replace
+    #[arg(value_enum)]
+    key: KeyKind,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl RotateKeyArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let key = match self.key {
+            KeyKind::Primary => "primary",
+            KeyKind::Secondary => "secondary",
+        };
+        let path = ["admin", "policies", &self.name, "keys", key, "regenerate"];
+        let answer = client.send_bytes(Method::POST, &path, Vec::new()).await?;
+        let policy: Policy = answer.json().await?;
+        print(&client, &policy);
+        Ok(())
+    }
+}

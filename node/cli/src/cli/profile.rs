@@ -1,0 +1,195 @@
+//! `roost profile …`
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::files;
+use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost_broker::{Filter, Profile, Rights, check_topic};
+use roost_model::DeviceId;
+use roost_model::text::document;
+use serde_json::Value;
+
+use super::input::device_id;
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost profile list
+  roost profile show tasmota > lamps.json          a start for a profile of your own
+  roost profile set lamps --file lamps.json
+  roost profile test lamps --device lamp-1 tele/lamp-1/STATE
+  roost profile delete lamps
+
+A profile grants MQTT topics to the devices that have it: roost device set-profile lamp-1 lamps.
+A change closes their connections.";
+
+/// Manage the profiles of devices that speak plain MQTT, with their own topics
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ProfileArgs {
+    #[command(subcommand)]
+    command: ProfileCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ProfileCommand {
+    /// List the profiles
+    List {
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Print a profile as JSON
+    Show(Named),
+    /// Create or replace a profile
+    Set {
+        #[command(flatten)]
+        profile: Named,
+
+        /// The profile as JSON; `-` is standard input
+        #[arg(long, value_name = "FILE")]
+        file: PathBuf,
+    },
+    /// Delete a profile that no device has
+    Delete(Named),
+    /// Say what a profile does with a device's publish and subscription
+    Test {
+        #[command(flatten)]
+        profile: Named,
+
+        /// The device; it need not exist
+        #[arg(long, value_name = "DEVICE", value_parser = device_id)]
+        device: DeviceId,
+
+        /// A topic, or a filter with wildcards
+        #[arg(value_name = "TOPIC", value_parser = Filter::parse)]
+        topic: Filter,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// The profile
+    name: String,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ProfileArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let paint = Paint::stdout();
+        match self.command {
+            ProfileCommand::List { json, target } => {
+                list(&ServiceClient::new(&target.resolve()?)?, json).await?
+            }
+            ProfileCommand::Show(named) => say!(
+                "{}",
+                pretty_json(&fields(&named.client()?, &named.name).await?)?
+            ),
+            ProfileCommand::Set { profile, file } => {
+                let shown = || format!("{} is not JSON", files::shown(&file, "input"));
+                let json = document(&files::read(&file)?).with_context(shown)?;
+                let path = ["admin", "profiles", profile.name.as_str()];
+                profile
+                    .client()?
+                    .send_json(Method::PUT, &path, &json)
+                    .await?;
+                say!("{} {}", paint.good("set"), paint.name(&profile.name));
+            }
+            ProfileCommand::Delete(named) => {
+                named
+                    .client()?
+                    .delete(&["admin", "profiles", named.name.as_str()])
+                    .await?;
+                say!("{} {}", paint.good("deleted"), paint.name(&named.name));
+            }
+            ProfileCommand::Test {
+                profile,
+                device,
+                topic,
+            } => {
+                test(
+                    &read(&profile.client()?, &profile.name).await?,
+                    &device,
+                    &topic,
+                )?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Named {
+    fn client(&self) -> anyhow::Result<ServiceClient> {
+        Ok(ServiceClient::new(&self.target.resolve()?)?)
+    }
+}
+
+/// Reads a profile of the hub.
+pub(super) async fn read(client: &ServiceClient, name: &str) -> anyhow::Result<Profile> {
+    Ok(Profile::from_json(fields(client, name).await?)?)
+}
+
+/// A profile without what the hub adds to it.
+async fn fields(client: &ServiceClient, name: &str) -> anyhow::Result<Value> {
+    let mut json: Value = client
+        .get(&["admin", "profiles", name], &[])
+        .await?
+        .json()
+        .await?;
+    if let Some(fields) = json.as_object_mut() {
+        fields.retain(|name, _| !matches!(name.as_str(), "name" | "builtIn" | "etag"));
+    }
+    Ok(json)
+}
+
+async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
+    let profiles: Vec<Value> = client
+        .get(&["admin", "profiles"], &[])
+        .await?
+        .json()
+        .await?;
+    if json {
+        say!("{}", pretty_json(&profiles)?);
+        return Ok(());
+    }
+    let mut table = Table::new(["profile", "built in", "description"]);
+    for profile in &profiles {
+        let text = |field: &str| one_line(profile[field].as_str().unwrap_or_default()).to_string();
+        let built_in = if profile["builtIn"] == true {
+            "yes"
+        } else {
+            "no"
+        };
+        table.row([text("name"), built_in.to_owned(), text("description")]);
+    }
+    tell!("{table}");
+    Ok(())
+}
+
+fn test(profile: &Profile, device: &DeviceId, filter: &Filter) -> anyhow::Result<()> {
+    let (rights, topic) = (Rights::new(profile, device)?, filter.as_str());
+    match (check_topic(topic), rights.check_publish(topic)) {
+        (Err(error), _) => say!("publish    refused: a topic {error}"),
+        (Ok(()), Err(refusal)) => say!("publish    refused: {refusal}"),
+        (Ok(()), Ok(())) => say!("publish    allowed"),
+    }
+    match rights.restrict(filter).as_slice() {
+        [] => say!("subscribe  refused: no template in the profile's \"subscribe\" overlaps it"),
+        parts => {
+            let parts: Vec<_> = parts.iter().map(Filter::as_str).collect();
+            say!("subscribe  allowed, for {}", one_line(&parts.join(", ")));
+        }
+    }
+    for mapping in profile.mappings(device, topic) {
+        say!("maps to    {}", one_line(&mapping));
+    }
+    Ok(())
+}

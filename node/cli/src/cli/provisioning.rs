@@ -1,0 +1,178 @@
+//! `roost provisioning …`
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::files;
+use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost_admin::provisioning::{NewLink, ProvisioningStatus, ProvisioningUpdate};
+
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost provisioning show                           the host and id scope that devices need
+  roost provisioning set --id-scope 0ne0099C5CB     the scope that devices have from Azure
+  roost provisioning link north.example.com --target-connection-string @north.txt
+  roost provisioning unlink north.example.com
+
+`roost enrollment` says which devices may register, and `roost registration` which have.";
+
+/// Show and change the service with which devices enroll themselves
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ProvisioningArgs {
+    #[command(subcommand)]
+    command: ProvisioningCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ProvisioningCommand {
+    /// Show the id scope, the linked hubs and the counts
+    Show(Common),
+    /// Change the id scope, or whether registrations overwrite identities
+    #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+    Set {
+        /// A digit, then letters and digits. Devices with the former scope can no longer register
+        #[arg(long, value_name = "SCOPE", group = "change")]
+        id_scope: Option<String>,
+        /// Let a registration replace the credential of a device that was created in another way
+        #[arg(long, value_name = "true|false", group = "change", num_args = 0..=1, default_missing_value = "true")]
+        overwrite: Option<bool>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Let devices be assigned to another hub of the cluster; enrollments without --hubs then spread over all hubs
+    Link {
+        /// The other hub
+        #[arg(value_name = "HUB")]
+        name: String,
+        /// A connection string of that hub with RegistryWrite and ServiceConnect, or a file with it
+        #[arg(long, value_name = "STRING")]
+        target_connection_string: String,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Remove the link to a hub; its devices stay, and are assigned anew when they register again
+    Unlink {
+        /// The other hub
+        #[arg(value_name = "HUB")]
+        name: String,
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+/// The options of all commands of provisioning.
+#[derive(Debug, Args)]
+pub(super) struct Common {
+    /// Print JSON
+    #[arg(long)]
+    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) target: TargetArgs,
+}
+
+impl Common {
+    pub(super) fn connect(&self) -> anyhow::Result<ServiceClient> {
+        Ok(ServiceClient::new(&self.target.resolve()?)?)
+    }
+
+    /// Prints `document` as JSON, or what was done to `name`.
+    pub(super) fn report(
+        &self,
+        verb: &str,
+        name: &str,
+        document: &impl serde::Serialize,
+    ) -> anyhow::Result<()> {
+        let paint = Paint::stdout();
+        match self.json {
+            true => say!("{}", pretty_json(document)?),
+            false => say!("{} {}", paint.good(verb), paint.name(one_line(name))),
+        }
+        Ok(())
+    }
+}
+
+impl ProvisioningArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            ProvisioningCommand::Show(common) => {
+                show(&common.connect()?.provisioning().await?, common.json)
+            }
+            ProvisioningCommand::Set {
+                id_scope,
+                overwrite,
+                common,
+            } => {
+                let id_scope = id_scope.map(|scope| roost_model::text::tidy(&scope).to_owned());
+                let update = ProvisioningUpdate {
+                    id_scope,
+                    overwrite,
+                };
+                let client = common.connect()?;
+                let answer = client
+                    .send_json(Method::PATCH, &["admin", "provisioning"], &update)
+                    .await?;
+                show(&answer.json().await?, common.json)
+            }
+            ProvisioningCommand::Link {
+                name,
+                target_connection_string,
+                common,
+            } => {
+                let secret = files::secret(&target_connection_string)
+                    .context("--target-connection-string")?;
+                let link = NewLink {
+                    connection_string: Some(secret.into_owned()),
+                };
+                let (client, path) = (common.connect()?, ["admin", "provisioning", "links", &name]);
+                let status: ProvisioningStatus = client
+                    .send_json(Method::PUT, &path, &link)
+                    .await?
+                    .json()
+                    .await?;
+                common.report("linked", &name, &status)
+            }
+            ProvisioningCommand::Unlink { name, common } => {
+                let client = common.connect()?;
+                client
+                    .delete(&["admin", "provisioning", "links", &name])
+                    .await?;
+                common.report("unlinked", &name, &client.provisioning().await?)
+            }
+        }
+    }
+}
+
+fn show(status: &ProvisioningStatus, as_json: bool) -> anyhow::Result<()> {
+    if as_json {
+        say!("{}", pretty_json(status)?);
+        return Ok(());
+    }
+    say!("host               {}", one_line(&status.host_name));
+    say!("id scope           {}", one_line(&status.id_scope));
+    say!("overwrite          {}", status.overwrite);
+    say!("enrollments        {}", status.enrollments);
+    say!("enrollment groups  {}", status.enrollment_groups);
+    say!("registrations      {}", status.registrations);
+    if !status.linked_hubs.is_empty() {
+        let mut table = Table::new(["linked hub", "policy", "link"]);
+        for link in &status.linked_hubs {
+            let state = if link.is_valid {
+                "valid"
+            } else {
+                "ended: link it again"
+            };
+            table.row([link.name.clone(), link.policy.clone(), state.to_owned()]);
+        }
+        tell!("\n{table}");
+    }
+    if let Some(other) = &status.shadowed_by {
+        let other = one_line(other);
+        eprintln!(
+            "warning: the hub {other} has the same id scope and gets its devices; change one with `roost provisioning set --id-scope`"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! `roost registration …`
+
+use clap::{Args, Subcommand};
+use roost::output::{Table, pretty_json, say, tell};
+use roost_admin::provisioning::{RegistrationPage, RegistrationState};
+
+use super::provisioning::Common;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost registration list --group line-1     the devices of a group, with their hubs
+  roost registration show pump-7             with the cause, if it has failed
+  roost registration delete pump-7           its next registration counts as its first";
+
+/// Show which devices have registered, and where they were assigned
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct RegistrationArgs {
+    #[command(subcommand)]
+    command: RegistrationCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum RegistrationCommand {
+    /// List registrations
+    List {
+        /// Only those of this enrollment group
+        #[arg(long, value_name = "GROUP")]
+        group: Option<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show a registration as JSON
+    Show(Named),
+    /// Delete a registration; the device and its enrollment stay
+    Delete(Named),
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// The registration id
+    id: String,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl RegistrationArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            RegistrationCommand::List { group, common } => list(group.as_deref(), &common).await,
+            RegistrationCommand::Show(Named { id, common }) => {
+                let answer = common.connect()?.get(&["registrations", &id], &[]).await?;
+                say!(
+                    "{}",
+                    pretty_json(&answer.json::<RegistrationState>().await?)?
+                );
+                Ok(())
+            }
+            RegistrationCommand::Delete(Named { id, common }) => {
+                common.connect()?.delete(&["registrations", &id]).await?;
+                common.report("deleted", &id, &serde_json::json!({"registrationId": id}))
+            }
+        }
+    }
+}
+
+async fn list(group: Option<&str>, common: &Common) -> anyhow::Result<()> {
+    let client = common.connect()?;
+    let (mut all, mut after) = (Vec::new(), None::<String>);
+    loop {
+        let mut query = vec![("max", "1000")];
+        query.extend(group.map(|group| ("group", group)));
+        query.extend(after.as_deref().map(|after| ("after", after)));
+        let answer = client
+            .get(&["admin", "provisioning", "registrations"], &query)
+            .await?;
+        let page: RegistrationPage = answer.json().await?;
+        all.extend(page.registrations);
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    all.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
+    if common.json {
+        say!("{}", pretty_json(&all)?);
+        return Ok(());
+    }
+    let mut table = Table::new([
+        "registration",
+        "group",
+        "status",
+        "hub",
+        "device",
+        "updated",
+        "error",
+    ]);
+    for one in all {
+        table.row([
+            one.registration_id,
+            one.enrollment_group_id.unwrap_or_default(),
+            one.status,
+            one.assigned_hub.unwrap_or_default(),
+            one.device_id.unwrap_or_default(),
+            one.last_updated_date_time_utc.unwrap_or_default(),
+            one.error_message.unwrap_or_default(),
+        ]);
+    }
+    tell!("{table}");
+    Ok(())
+}

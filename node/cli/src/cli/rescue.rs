@@ -1,0 +1,276 @@
+//! `roost rescue`
+
+mod files;
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use clap::Args;
+use roost::clock;
+use roost::daemon::config::NodeConfig;
+use roost::daemon::instance::Instance;
+use roost::output::{Paint, Table, say};
+use roost_cluster::recovery::{Completeness, RecoveryError, Rescue};
+use roost_cluster::transport::tcp::TcpTransport;
+use roost_model::text::tidy;
+use roost_model::{HubName, NodeId, PartitionId};
+
+use super::input::confirm_name;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost rescue --config node.toml                  what this node has; changes nothing
+  roost rescue --config node.toml --lost 1,2       go on without nodes 1 and 2; asks first
+  roost rescue --config node.toml --lost 1,2,3 --with /mnt/node-5
+
+Only for a cluster whose majority is gone for good: while a lost node can be brought back, that
+loses nothing, and a rescue may. Stop all surviving nodes first. This one becomes a cluster of its
+own, with the longest replica of each partition; all other machines join it under new ids.
+If only one hub has lost its quorum, `roost hub rescue` keeps the others serving.";
+
+/// Form a working cluster from what survivors have, when the majority is gone for good
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct RescueArgs {
+    /// Configuration of the stopped node that is to go on (TOML)
+    #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
+    config: PathBuf,
+
+    /// A copy of another survivor's data folder; may be given several times
+    #[arg(long, value_name = "DIR")]
+    with: Vec<PathBuf>,
+
+    /// All nodes whose data is gone for good. Without it nothing is changed
+    #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
+    lost: Vec<u64>,
+
+    /// Partitions that go on although no survivor has a complete replica of them: 3 of the first hub, HUB/3 of any
+    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost", value_parser = AcceptedLoss::parse)]
+    accept_loss: Vec<AcceptedLoss>,
+
+    /// The first hub's name, in place of typing it when asked
+    #[arg(long, value_name = "HUB", requires = "lost")]
+    confirm: Option<String>,
+}
+
+/// A partition in `--accept-loss`.
+#[derive(Debug, Clone)]
+struct AcceptedLoss {
+    /// `None` means the first hub.
+    hub: Option<HubName>,
+    id: PartitionId,
+}
+
+impl AcceptedLoss {
+    fn parse(text: &str) -> anyhow::Result<Self> {
+        let (hub, id) = match text.split_once('/') {
+            Some((hub, id)) => (Some(hub.parse()?), id),
+            None => (None, text),
+        };
+        let id = id
+            .parse()
+            .map(PartitionId)
+            .context("write for example 3 or b.example.com/3")?;
+        Ok(Self { hub, id })
+    }
+}
+
+impl RescueArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let config = NodeConfig::load(&self.config)?;
+        let dir = &config.storage.dir;
+        refuse_repeated_folders(dir, &self.with)?;
+        let mut claims = Vec::new();
+        for dir in [dir].into_iter().chain(&self.with) {
+            ensure!(
+                dir.join("state").try_exists().unwrap_or(true),
+                RecoveryError::NoData(dir.clone())
+            );
+            claims.push(Instance::claim_for_repair(dir).await?);
+        }
+        let rescue = Rescue::inspect(&config.cluster, dir, &self.with)?;
+        say!("{}", inventory(&rescue));
+        ensure!(
+            rescue.is_needed(),
+            "the nodes whose data is here are a majority of every group: start them, and nothing is lost"
+        );
+        let lost = list(rescue.lost());
+        if self.lost.is_empty() {
+            say!("Nothing has changed. If the other nodes are gone for good, add --lost {lost}");
+            return Ok(());
+        }
+        self.check_losses(&rescue)?;
+        refuse_living(&rescue, &config).await?;
+        self.confirm_by_name(&rescue, &lost)?;
+        files::gather(&config.file_storage().dir, &self.with).context("nothing was rescued")?;
+        let before = rescue
+            .commit(clock::after(Duration::ZERO))
+            .await
+            .context("nothing was rescued")?;
+        let (me, before) = (config.cluster.node_id, before.display());
+        say!(
+            "{}: node {me} is a cluster of its own, and has the only replica",
+            Paint::stdout().good("rescued")
+        );
+        say!("  1. start it, and take a backup of each hub");
+        say!("  2. let nodes join under new ids, with empty folders");
+        say!("  3. delete {before}, which has its data from before");
+        Ok(())
+    }
+
+    /// The operator must name exactly what is given up.
+    fn check_losses(&self, rescue: &Rescue) -> anyhow::Result<()> {
+        let named: BTreeSet<NodeId> = self.lost.iter().copied().map(NodeId).collect();
+        ensure!(
+            named == rescue.lost(),
+            "--lost must name exactly the nodes whose data is not here: {}. If one of them has survived, bring its \
+             folder with --with",
+            list(rescue.lost())
+        );
+        let incomplete = rescue.replicas().filter(|(_, replicas)| {
+            replicas
+                .first()
+                .is_none_or(|best| best.completeness == Completeness::Partial)
+        });
+        let incomplete: Vec<_> = incomplete.filter_map(|(partition, _)| partition).collect();
+        let first = rescue.hubs().next();
+        let is_accepted = |(hub, id): &(&HubName, PartitionId)| {
+            let mut accepted = self.accept_loss.iter();
+            accepted.any(|loss| loss.id == *id && loss.hub.as_ref().or(first) == Some(hub))
+        };
+        ensure!(
+            incomplete.iter().all(is_accepted),
+            "there is no complete replica of some partitions, with their devices and events: restore a backup, bring \
+             another survivor's folder with --with, or give them up with --accept-loss {}",
+            list(
+                incomplete
+                    .iter()
+                    .map(|(hub, id)| partition_name(rescue, hub, *id))
+            )
+        );
+        Ok(())
+    }
+
+    fn confirm_by_name(&self, rescue: &Rescue, lost: &str) -> anyhow::Result<()> {
+        let hub = rescue
+            .hubs()
+            .next()
+            .context("the cluster has no hub")?
+            .as_str();
+        let Some(typed) = &self.confirm else {
+            let warning = format!(
+                "Switch the lost nodes ({lost}) off and wipe their disks: if they run where they cannot reach this\n\
+                 node, they are a second cluster that devices may find. Writes that only they have are given up."
+            );
+            return confirm_name(hub, &warning, "--confirm");
+        };
+        ensure!(
+            tidy(typed).eq_ignore_ascii_case(hub),
+            "not confirmed with {hub}; nothing has changed"
+        );
+        Ok(())
+    }
+}
+
+/// Refuses a folder that is named twice, whose second lock would look like a running node's.
+fn refuse_repeated_folders(own: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
+    let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    let mut seen = BTreeSet::new();
+    for other in others {
+        let name = other.display();
+        ensure!(
+            real(other) != real(own),
+            "--with {name} is this node's own data folder, which is always used: name only those of other survivors"
+        );
+        ensure!(seen.insert(real(other)), "--with names {name} twice");
+    }
+    Ok(())
+}
+
+async fn refuse_living(rescue: &Rescue, config: &NodeConfig) -> anyhow::Result<()> {
+    // It only dials.
+    let transport = TcpTransport::bind(
+        (Ipv4Addr::LOCALHOST, 0).into(),
+        &config.cluster.certificates,
+    )?;
+    if let Some((node, address)) = rescue.find_living(&transport).await {
+        bail!(
+            "node {node} runs at {address}: with it there may be a majority, so start this node and look at `roost \
+             cluster status`. If there is none, stop node {node} and bring its folder with --with"
+        );
+    }
+    Ok(())
+}
+
+/// A line for every replica; the first one of each group is taken.
+fn inventory(rescue: &Rescue) -> Table {
+    let mut table = Table::new(["group", "node", "entry@term", "last write", "may lack"]);
+    for (id, replicas) in rescue.replicas() {
+        let group = id.map_or_else(
+            || "settings".to_owned(),
+            |(hub, id)| format!("partition {}", partition_name(rescue, hub, id)),
+        );
+        if replicas.is_empty() {
+            table
+                .row([&group, "-", "-", "-", "everything: there is no replica"].map(str::to_owned));
+        }
+        for (place, replica) in replicas.into_iter().enumerate() {
+            let lacks = match replica.completeness {
+                _ if place > 0 => "(not taken)",
+                Completeness::Led => "nothing, unless another leader followed it",
+                Completeness::Followed => "what the others acknowledged later",
+                Completeness::Partial => "anything: the replica was not complete",
+            };
+            let written = replica
+                .written_at
+                .map_or_else(|| "-".to_owned(), clock::to_the_second);
+            table.row([
+                group.clone(),
+                replica.node.to_string(),
+                replica.last.to_string(),
+                written,
+                lacks.to_owned(),
+            ]);
+        }
+    }
+    table
+}
+
+/// A partition as `--accept-loss` takes it: with its hub's name if there are several hubs.
+fn partition_name(rescue: &Rescue, hub: &HubName, id: PartitionId) -> String {
+    match rescue.hubs().count() {
+        1 => id.to_string(),
+        _ => format!("{hub}/{id}"),
+    }
+}
+
+/// As options take it: `1,2`.
+fn list(items: impl IntoIterator<Item = impl Display>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    items.join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_is_recognized_under_another_path() {
+        let folder = tempfile::tempdir().unwrap();
+        let [own, link, other] = ["own", "link", "other"].map(|name| folder.path().join(name));
+        std::fs::create_dir(&own).unwrap();
+        std::os::unix::fs::symlink(&own, &link).unwrap();
+        let refusal = |others: &[PathBuf]| {
+            refuse_repeated_folders(&own, others)
+                .unwrap_err()
+                .to_string()
+        };
+        assert!(refusal(&[link]).contains("this node's own data folder"));
+        assert!(refusal(&[other.clone(), other.clone()]).contains("twice"));
+        assert!(refuse_repeated_folders(&own, &[other]).is_ok());
+    }
+}

@@ -1,0 +1,40 @@
+//! Gathers the uploaded files of other survivors. Their names stand for their content, so none is replaced.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use roost::daemon::config::DEFAULT_FILES_FOLDER;
+
+/// Adds to `own` what the folders of files in the data folders `others` have.
+pub(super) fn gather(own: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
+    let sources = others.iter().map(|other| other.join(DEFAULT_FILES_FOLDER));
+    for source in sources.filter(|source| source.is_dir()) {
+        let merged = merge(&source, own, &own.join("rescue.part"));
+        let synced = merged.and_then(|()| Ok(rustix::fs::syncfs(File::open(own)?)?));
+        synced.with_context(|| {
+            format!(
+                "cannot copy the files in {} to {}",
+                source.display(),
+                own.display()
+            )
+        })?;
+    }
+    Ok(())
+}
+
+fn merge(from: &Path, to: &Path, part: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        if entry.file_type()?.is_dir() {
+            merge(&source, &target, part)?;
+        } else if !target.exists() && fs::hard_link(&source, &target).is_err() {
+            fs::copy(&source, part)?;
+            fs::rename(part, &target)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,270 @@
+//! `roost restore`
+
+mod upload;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use clap::{ArgGroup, Args};
+use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust};
+use roost::clock;
+use roost::daemon::config::NodeConfig;
+use roost::daemon::instance::Instance;
+use roost::output::{Paint, say};
+use roost_actors::client::ExportedIdentity;
+use roost_cluster::recovery::Restore;
+use roost_http::RestoreOptions;
+use roost_model::plain::Login;
+use roost_model::{DeviceId, HubName, NodeId, Twin, UnitId, identity_key};
+use roost_partition::fork_twin;
+
+use crate::service::{ServiceClient, TargetArgs};
+use crate::transfer::Import;
+
+/// Where devices are named that the hub has refused.
+const ERRORS: &str = "roost-restore.errors";
+
+const EXAMPLES: &str = "\
+Examples:
+  roost restore hub.backup --config node.toml      the whole hub, into this node's empty folder
+  roost restore b.backup --cluster                 the whole hub, into the running cluster
+  roost restore hub.backup --device thermostat-1   one device, into the running hub
+  roost restore a.backup b.backup --config node.toml --homes --addresses
+  roost restore b.backup --cluster --name trial.example.com --pause-routes
+
+With --config, hubs are restored on one node of a new cluster, before any of its nodes runs. Start
+that node first. The peers in its configuration start with empty folders and are sent their
+replicas.
+
+With --cluster, the hub is added to a running cluster, which needs the cluster key. Its name must
+be free.
+
+A restored hub's routes send to their endpoints at once, unless --pause-routes is given.
+
+A single device gets its keys, status, twin and modules back. Nothing else in the hub changes.";
+
+/// Bring hubs, or single devices, back from backups
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true)))]
+pub(super) struct RestoreArgs {
+    #[command(flatten)]
+    input: InputArgs,
+
+    /// Backups of further hubs for the same cluster; the first backup becomes its first hub
+    #[arg(value_name = "MORE", conflicts_with_all = ["device", "cluster"])]
+    further: Vec<PathBuf>,
+
+    /// Restore everything into the empty data folder of this node
+    #[arg(long, value_name = "FILE", group = "what", conflicts_with = "hub")]
+    config: Option<PathBuf>,
+
+    /// Restore the hub into the running cluster, beside its other hubs; needs the cluster key
+    #[arg(long, group = "what", conflicts_with = "hub")]
+    cluster: bool,
+
+    /// Give the hub this name, and none of its aliases
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["device", "further", "addresses"])]
+    name: Option<HubName>,
+
+    /// The nodes on which the hub is to live, such as 4,5,6 [default: any]
+    #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with_all = ["device", "further", "homes"])]
+    nodes: Vec<u64>,
+
+    /// Confine each hub to the nodes that its backup names
+    #[arg(long, conflicts_with = "device")]
+    homes: bool,
+
+    /// Give each hub the floating IPs that its backup names
+    #[arg(long, conflicts_with = "device")]
+    addresses: bool,
+
+    /// Pause all endpoints, as for a trial; `roost endpoint resume` lets one send
+    #[arg(long, conflicts_with = "device")]
+    pause_routes: bool,
+
+    /// Restore this device into the running hub; may be given several times
+    #[arg(long, value_name = "ID", group = "what")]
+    device: Vec<DeviceId>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl RestoreArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match &self.config {
+            Some(config) => self.restore_hubs(&NodeConfig::load(config)?).await,
+            None if self.cluster => {
+                let (client, options) = (
+                    ServiceClient::new(&self.target.resolve_cluster()?)?,
+                    self.options(),
+                );
+                upload::restore(&client, self.input, options).await
+            }
+            None => self.restore_devices().await,
+        }
+    }
+
+    fn options(&self) -> RestoreOptions {
+        RestoreOptions {
+            name: self.name.clone(),
+            nodes: self.nodes.iter().copied().map(NodeId).collect(),
+            homes: self.homes,
+            addresses: self.addresses,
+            pause_routes: self.pause_routes,
+        }
+    }
+
+    async fn restore_hubs(&self, config: &NodeConfig) -> anyhow::Result<()> {
+        let _instance = Instance::claim_for_repair(&config.storage.dir).await?;
+        let mut files = FileRestore::new(config.file_storage());
+        let restored = self.write_hubs(config, &mut files).await;
+        restored.inspect_err(|_| files.discard())
+    }
+
+    async fn write_hubs(&self, config: &NodeConfig, files: &mut FileRestore) -> anyhow::Result<()> {
+        let dir = &config.storage.dir;
+        let failed = || format!("nothing was restored into {}", dir.display());
+        let restore = Restore::begin(dir)?;
+        let (mut hubs, mut summaries) = (Vec::new(), Vec::new());
+        let inputs = [&self.input.file].into_iter().chain(&self.further);
+        for (file, hub) in inputs.zip((0..).map(UnitId)) {
+            let backup = self.input.with_file(file).read(|found| {
+                Ok(match found {
+                    Found::Hub(_) => Ok(()),
+                    Found::Rows(id, rows) => restore.write(hub, id, &rows),
+                    Found::Discard(id) => restore.discard(hub, id),
+                    Found::File(id, piece) => return files.write(hub, id, piece),
+                }?)
+            });
+            let mut backup = backup.with_context(failed)?;
+            adjust(&mut backup.hub, &self.options());
+            check_nodes(&backup, config, !self.further.is_empty()).with_context(failed)?;
+            summaries.push(backup.to_string());
+            hubs.push((backup.hub, backup.partitions));
+        }
+        let now = clock::after(Duration::ZERO);
+        restore
+            .commit(hubs, &config.cluster, now)
+            .await
+            .with_context(failed)?;
+        let restored = Paint::stdout().good("restored");
+        say!(
+            "{restored} into {}\n{}",
+            dir.display(),
+            summaries.join("\n")
+        );
+        say!(
+            "Start this node first, then its peers with empty folders: `roost cluster status --wait` ends\n\
+             when all have their replicas. Keys are those of the backup: replace again what was replaced since."
+        );
+        if !self.further.is_empty() {
+            say!(
+                "The cluster has a new cluster key: `roost policy recover --cluster` prints it once the node runs."
+            );
+        }
+        Ok(())
+    }
+
+    async fn restore_devices(&self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let (identities, logins) = self.find_devices()?;
+        for device in &self.device {
+            let is_there = identities
+                .iter()
+                .any(|found| found.record.identity.device == *device);
+            ensure!(
+                is_there,
+                "the backup has no device {device}; nothing was restored"
+            );
+        }
+        let names: Vec<String> = identities
+            .iter()
+            .map(|found| found.record.identity.to_string())
+            .collect();
+        let lines = roost_http::export_lines_with_logins(identities, logins)?;
+        let imported = Import::of_lines(client, lines, &self.input.file, Path::new(ERRORS))?
+            .run()
+            .await?;
+        let (failed, all, causes) = (
+            imported.failed + imported.unlisted,
+            imported.all,
+            imported.causes,
+        );
+        ensure!(
+            failed == 0,
+            "{failed} of {all} failed; {ERRORS} says which and why{causes}"
+        );
+        say!("{} {}", Paint::stdout().good("restored"), names.join(", "));
+        Ok(())
+    }
+
+    /// The wanted devices, each before its modules, and their logins. Their twins' versions jump, as the devices may
+    /// have seen later ones.
+    fn find_devices(&self) -> anyhow::Result<(Vec<ExportedIdentity>, BTreeMap<DeviceId, Login>)> {
+        let mut wanted = Vec::new();
+        self.input.read(|found| {
+            match found {
+                Found::Hub(_) | Found::File(..) => {}
+                Found::Discard(id) => wanted.retain(|(partition, _)| *partition != id),
+                Found::Rows(id, mut rows) => {
+                    rows.retain(|row| self.device.iter().any(|device| row.describes(device)));
+                    wanted.extend(rows.into_iter().map(|row| (id, row)));
+                }
+            }
+            Ok(())
+        })?;
+        let (mut identities, mut logins) = (BTreeMap::new(), BTreeMap::new());
+        // A partition's twins come after its identities.
+        for (_, row) in wanted {
+            if let Some(record) = row.identity()? {
+                let twin = Twin::default();
+                identities.insert(
+                    identity_key(&record.identity),
+                    ExportedIdentity { record, twin },
+                );
+            } else if let Some((identity, twin)) = row.twin()? {
+                identities
+                    .entry(identity_key(&identity))
+                    .and_modify(|found| found.twin = twin);
+            } else {
+                logins.extend(row.login()?);
+            }
+        }
+        let now = clock::after(Duration::ZERO);
+        for found in identities.values_mut() {
+            found.twin = Twin::new(fork_twin(&found.twin, now).into())?;
+        }
+        Ok((identities.into_values().collect(), logins))
+    }
+}
+
+/// Refuses a home outside the new cluster, and beside other hubs a name under which their clients dial the nodes.
+fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
+    let (cluster, name) = (
+        &config.cluster,
+        &backup.hub.unit.settings.configuration.name,
+    );
+    let is_listed = |node: &&NodeId| {
+        **node == cluster.me() || cluster.peers.iter().any(|peer| peer.id == node.get())
+    };
+    if let Some(node) = backup.hub.home.iter().find(|node| !is_listed(node)) {
+        bail!(
+            "{name} is to live on node {node}, which is not among cluster.peers: list it there, or move the hub afterwards"
+        );
+    }
+    let mut addresses = cluster
+        .peers
+        .iter()
+        .map(|peer| peer.address.clone())
+        .chain([cluster.advertised()]);
+    let is_first = config.hub.name == *name;
+    ensure!(
+        !has_other_hubs || is_first || !addresses.any(|address| name.matches(&address)),
+        "the hub's name {name} is the address of a node, so it would take over clients of the other hubs: restore it \
+         afterwards with --cluster --name"
+    );
+    Ok(())
+}

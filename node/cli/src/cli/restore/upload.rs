@@ -1,0 +1,103 @@
+//! `roost restore --cluster`: decrypts a backup and streams it to a node, which restores it.
+
+use std::io::{self, BufWriter, Write};
+
+use anyhow::Context as _;
+use bytes::Bytes;
+use reqwest::Body;
+use roost::backup::{InputArgs, adjust};
+use roost::output::{Paint, one_line, say};
+use roost_http::{RestoreOptions, RestoredHub};
+use tokio::sync::mpsc;
+
+use crate::service::ServiceClient;
+
+const CHUNK_BYTES: usize = 256 << 10;
+const READ_AHEAD: usize = 4;
+
+pub(super) async fn restore(
+    client: &ServiceClient,
+    input: InputArgs,
+    options: RestoreOptions,
+) -> anyhow::Result<()> {
+    // A streamed body cannot be sent again, so this finds a node that answers, and shows that the key is right.
+    client.get(&["admin", "addresses"], &[]).await?;
+    let (chunks, mut body) = mpsc::channel(READ_AHEAD);
+    let closed = chunks.downgrade();
+    let reading = tokio::task::spawn_blocking(move || {
+        let mut copy = BufWriter::with_capacity(CHUNK_BYTES, Chunks(chunks));
+        let read = input.read_and_copy(&mut copy, |_| Ok(()));
+        let read = read.and_then(|backup| Ok(copy.flush().map(|()| backup)?));
+        // The backup's own fault says more than the node, which only sees it end too early.
+        let is_own_fault =
+            read.is_err() && closed.upgrade().is_some_and(|chunks| !chunks.is_closed());
+        (read, is_own_fault)
+    });
+    let body = futures::stream::poll_fn(move |context| {
+        body.poll_recv(context)
+            .map(|chunk| chunk.map(Ok::<_, io::Error>))
+    });
+    let query = query(&options);
+    let query = Vec::from_iter(query.iter().map(|(name, value)| (*name, value.as_str())));
+    let answer = client
+        .upload(&["admin", "restore"], &query, Body::wrap_stream(body))
+        .await;
+    let (read, is_own_fault) = reading.await?;
+    let failed = "the hub was not restored";
+    let (mut backup, answer) = match (read, answer) {
+        (Err(error), _) if is_own_fault => return Err(error.context(failed)),
+        (read, answer) => {
+            let answer = answer.context(
+                "the restore was not confirmed; `roost hub list` shows whether the hub is there",
+            )?;
+            (read?, answer)
+        }
+    };
+    let restored: RestoredHub = answer
+        .json()
+        .await
+        .context("the hub was restored, but the answer broke off")?;
+    adjust(&mut backup.hub, &options);
+    say!(
+        "{} into the cluster\n{backup}",
+        Paint::stdout().good("restored")
+    );
+    for warning in &restored.warnings {
+        say!("{}", Paint::stdout().bad(one_line(warning)));
+    }
+    say!(
+        "`roost cluster status --wait` ends when all nodes have their replicas. Keys are those of the backup:\n\
+         replace again what was replaced since."
+    );
+    Ok(())
+}
+
+fn query(options: &RestoreOptions) -> Vec<(&'static str, String)> {
+    let flags = [
+        ("homes", options.homes),
+        ("addresses", options.addresses),
+        ("pauseRoutes", options.pause_routes),
+    ];
+    let mut query = Vec::from(flags.map(|(name, is_set)| (name, is_set.to_string())));
+    query.extend(options.name.iter().map(|name| ("name", name.to_string())));
+    if !options.nodes.is_empty() {
+        let ids = Vec::from_iter(options.nodes.iter().map(ToString::to_string));
+        query.push(("nodes", ids.join(",")));
+    }
+    query
+}
+
+/// The body of the request, as a thread writes it.
+struct Chunks(mpsc::Sender<Bytes>);
+
+impl Write for Chunks {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let sent = self.0.blocking_send(Bytes::copy_from_slice(bytes));
+        sent.map(|()| bytes.len())
+            .map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

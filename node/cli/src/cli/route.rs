@@ -1,0 +1,311 @@
+//! `roost route …`
+
+mod test;
+
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost_admin::{Route, Routing};
+use roost_model::routing::{Condition, FALLBACK_NAME, RouteSource};
+use serde_json::Value;
+
+use super::input;
+use crate::service::{ServiceClient, TargetArgs, route_position};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost route create hot --endpoint-name alarms --condition '$body.temperature > 80'
+  roost route create audit --endpoint-name archive --source-type TwinChangeEvents
+  roost route test --event latest               all routes on the newest message of the stream
+  roost route test --condition 'lane = \"fast\"' --app-properties '{\"lane\":\"fast\"}'
+  roost route update hot --enabled false
+  roost route fallback --endpoint-name archive
+  roost route export > routing.json             Azure's document, with **** for secrets
+  roost route import routing.json
+
+The event stream keeps every message, whatever routes say. `roost endpoint` makes the endpoints.";
+
+/// Send messages and the hub's own events on to endpoints, by conditions
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct RouteArgs {
+    #[command(subcommand)]
+    command: RouteCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum RouteCommand {
+    /// List the routes
+    List {
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Print a route as JSON
+    Show(Named),
+    /// Create a route; its endpoint gets the messages that come from now on
+    #[command(mut_arg("endpoint_name", |arg| arg.required(true)))]
+    Create(Change),
+    /// Change a route
+    Update(Change),
+    /// Delete a route
+    Delete(Named),
+    /// Set the route for the telemetry that no other one matches
+    Fallback {
+        #[command(flatten)]
+        members: Members,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    Test(test::TestArgs),
+    /// Print all endpoints, routes and enrichments as one document
+    Export(TargetArgs),
+    /// Replace all endpoints, routes and enrichments by a document
+    Import {
+        /// The file: the routing, or Azure's template or description of a hub; `-` is standard input
+        file: String,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// The route
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Args)]
+struct Change {
+    #[command(flatten)]
+    route: Named,
+    #[command(flatten)]
+    members: Members,
+}
+
+#[derive(Debug, Args)]
+struct Members {
+    /// Where its messages go
+    #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
+    endpoint_name: Option<String>,
+    /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents,
+    /// DeviceJobLifecycleEvents or DigitalTwinChangeEvents
+    #[arg(long, visible_alias = "source", value_name = "SOURCE")]
+    source_type: Option<RouteSource>,
+    /// Which messages it takes; all by default
+    #[arg(long, allow_hyphen_values = true)]
+    condition: Option<String>,
+    /// Whether it takes any; true by default. An endpoint without an enabled route drops its backlog: `roost endpoint
+    /// pause` keeps that
+    #[arg(long, value_name = "true|false")]
+    enabled: Option<bool>,
+}
+
+impl RouteArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let connect = |target: &TargetArgs| anyhow::Ok(ServiceClient::new(&target.resolve()?)?);
+        let (done, name) = match self.command {
+            RouteCommand::List { json, target } => return list(&connect(&target)?, json).await,
+            RouteCommand::Test(args) => return args.execute().await,
+            RouteCommand::Show(Named { name, target }) => {
+                let routing = connect(&target)?.routing().await?;
+                say!(
+                    "{}",
+                    pretty_json(&routing.routes[route_position(&routing, &name)?])?
+                );
+                return Ok(());
+            }
+            RouteCommand::Export(target) => {
+                say!("{}", pretty_json(&connect(&target)?.routing().await?)?);
+                return Ok(());
+            }
+            RouteCommand::Create(Change { route, members }) => {
+                let mut new = Route::new(&route.name);
+                members.apply(&mut new)?;
+                let client = connect(&route.target)?;
+                client
+                    .change_routing(|all| {
+                        all.routes.push(new.clone());
+                        Ok(())
+                    })
+                    .await?;
+                ("created", route.name)
+            }
+            RouteCommand::Update(Change { route, members }) => {
+                let client = connect(&route.target)?;
+                client
+                    .change_routing(|all| {
+                        let position = route_position(all, &route.name)?;
+                        members.apply(&mut all.routes[position])
+                    })
+                    .await?;
+                if members.enabled == Some(false) {
+                    eprintln!(
+                        "note: messages that waited only for this route are not sent; `roost endpoint pause` keeps a backlog"
+                    );
+                }
+                ("updated", route.name)
+            }
+            RouteCommand::Delete(Named { name, target }) => {
+                let client = connect(&target)?;
+                let deleted = client.change_routing(|all| {
+                    let position = route_position(all, &name)?;
+                    all.routes.remove(position);
+                    Ok(())
+                });
+                deleted.await?;
+                ("deleted", name)
+            }
+            RouteCommand::Fallback { members, target } => {
+                connect(&target)?
+                    .change_routing(|all| {
+                        let new = || Route::new(FALLBACK_NAME);
+                        members.apply(all.fallback_route.get_or_insert_with(new))
+                    })
+                    .await?;
+                ("updated", FALLBACK_NAME.to_owned())
+            }
+            RouteCommand::Import { file, target } => {
+                return import(&connect(&target)?, &file).await;
+            }
+        };
+        say!("{} {name}", Paint::stdout().good(done));
+        Ok(())
+    }
+}
+
+impl Members {
+    fn apply(&self, route: &mut Route) -> anyhow::Result<()> {
+        self.condition.as_deref().map(check_condition).transpose()?;
+        if self.endpoint_name.is_none()
+            && self.source_type.is_none()
+            && self.condition.is_none()
+            && self.enabled.is_none()
+        {
+            bail!("give --endpoint-name, --source-type, --condition or --enabled");
+        }
+        if let Some(name) = &self.endpoint_name {
+            route.endpoint_names = vec![name.clone()];
+        }
+        if let Some(source) = self.source_type {
+            route.source = format!("{source:?}");
+        }
+        route.condition = self.condition.clone().or(route.condition.take());
+        route.is_enabled = self.enabled.unwrap_or(route.is_enabled);
+        Ok(())
+    }
+}
+
+/// Shows a fault under its line.
+fn check_condition(text: &str) -> anyhow::Result<()> {
+    let Err(error) = Condition::parse(text) else {
+        return Ok(());
+    };
+    let line = text
+        .lines()
+        .nth(error.start.line - 1)
+        .unwrap_or_default()
+        .replace('\t', " ");
+    let marks = "^".repeat(error.end.column.saturating_sub(error.start.column).max(1));
+    let indent = " ".repeat(error.start.column - 1);
+    // What a shell leaves of "$body.t".
+    let hint = match text.trim_start().starts_with('.') || text.contains(" .") {
+        true => "\nin single quotes the shell leaves $body and $twin alone",
+        false => "",
+    };
+    bail!(
+        "invalid condition in {error}\n  {}\n  {indent}{marks}{hint}",
+        one_line(&line)
+    )
+}
+
+/// Replaces the routing, and names what is gone with that.
+async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
+    let mut document = input::json("the routing", file)?;
+    if let Some(inner) = routing_within(&serde_json::from_str(document.get())?)? {
+        document = serde_json::value::to_raw_value(inner)?;
+    }
+    let before = names(&client.routing().await?);
+    let saved = client
+        .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
+        .await?;
+    let after = names(&saved.json().await?);
+    for name in before
+        .iter()
+        .filter(|name| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name)))
+    {
+        say!("{} {name}", Paint::stdout().strong("removed"));
+    }
+    list(client, false).await
+}
+
+/// Everything in a routing, each as `endpoint archive` and so on.
+fn names(routing: &Routing) -> Vec<String> {
+    let endpoints = routing
+        .endpoints
+        .values()
+        .flatten()
+        .map(|one| format!("endpoint {}", one.name));
+    let routes = routing
+        .routes
+        .iter()
+        .map(|one| format!("route {}", one.name));
+    let enrichments = routing
+        .enrichments
+        .iter()
+        .map(|one| format!("enrichment {}", one.key));
+    let fallback = routing
+        .fallback_route
+        .as_ref()
+        .map(|_| "the fallback route".to_owned());
+    endpoints
+        .chain(routes)
+        .chain(enrichments)
+        .chain(fallback)
+        .collect()
+}
+
+/// The routing in what `az iot hub show` prints, in its `properties`, or in a template with one hub.
+fn routing_within(document: &Value) -> anyhow::Result<Option<&Value>> {
+    let Some(resources) = document["resources"].as_array() else {
+        return Ok(document
+            .get("routing")
+            .or(document.pointer("/properties/routing")));
+    };
+    let found: Vec<_> = resources
+        .iter()
+        .filter_map(|resource| resource.pointer("/properties/routing"))
+        .collect();
+    match found[..] {
+        [routing] => Ok(Some(routing)),
+        _ => bail!(
+            "the template has {} hubs with a routing; give the properties.routing of one",
+            found.len()
+        ),
+    }
+}
+
+async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
+    let routing = client.routing().await?;
+    let routes = Vec::from_iter(routing.all_routes());
+    if json {
+        say!("{}", pretty_json(&routes)?);
+        return Ok(());
+    }
+    let mut table = Table::new(["route", "source", "endpoint", "enabled", "condition"]);
+    for route in routes {
+        table.row([
+            route.name.clone(),
+            route.source.clone(),
+            route.endpoint_names.join(", "),
+            route.is_enabled.to_string(),
+            route.condition.as_deref().unwrap_or("true").to_owned(),
+        ]);
+    }
+    tell!("{table}");
+    Ok(())
+}

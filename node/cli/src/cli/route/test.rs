@@ -1,0 +1,164 @@
+//! `roost route test`
+
+use clap::Args;
+use reqwest::Method;
+use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost_admin::{Route, RouteTestResult};
+use roost_model::routing::RouteSource;
+use serde_json::{Value, json};
+
+use super::check_condition;
+use crate::cli::input;
+use crate::service::{Received, ServiceClient, TargetArgs, route_position};
+
+/// Try routes on a message of the stream, or on one that is made up; nothing is sent
+#[derive(Debug, Args)]
+pub(super) struct TestArgs {
+    /// The route [default: all that are enabled]
+    name: Option<String>,
+    /// A condition to try instead
+    #[arg(long, conflicts_with = "name", allow_hyphen_values = true)]
+    condition: Option<String>,
+    /// `latest`, or partition and sequence number as in 2-1041 [default: latest, unless a message is made up]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["body", "app_properties", "system_properties", "twin"])]
+    event: Option<String>,
+    /// The body of a made-up message
+    #[arg(long)]
+    body: Option<String>,
+    /// Its application properties, as JSON or a file
+    #[arg(long, value_name = "JSON")]
+    app_properties: Option<String>,
+    /// Its system properties [default: {"contentType":"application/json","contentEncoding":"utf-8"}]
+    #[arg(long, value_name = "JSON")]
+    system_properties: Option<String>,
+    /// Its sender's twin, with `tags` and `properties`
+    #[arg(long, value_name = "JSON")]
+    twin: Option<String>,
+    /// The source of the made-up message, and of --condition
+    #[arg(
+        long,
+        visible_alias = "source",
+        value_name = "SOURCE",
+        default_value = "DeviceMessages"
+    )]
+    source_type: RouteSource,
+    /// Print the hub's answer as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl TestArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        self.condition.as_deref().map(check_condition).transpose()?;
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let routing = client.routing().await?;
+        let mut request = self.message()?;
+        let mut routes = match (&self.name, &self.condition) {
+            (Some(name), _) => vec![routing.routes[route_position(&routing, name)?].clone()],
+            (None, Some(condition)) => {
+                let mut route = Route::new("-");
+                route.condition = Some(condition.clone());
+                route.source = format!("{:?}", self.source_type);
+                vec![route]
+            }
+            (None, None) => Vec::new(),
+        };
+        request["route"] = json!(routes.first());
+        let verb = if routes.is_empty() {
+            "$testall"
+        } else {
+            "$testnew"
+        };
+        let answer = client
+            .send_json(
+                Method::POST,
+                &["admin", "routing", "routes", verb],
+                &request,
+            )
+            .await?;
+        let answer: Received<RouteTestResult> = answer.json().await?;
+        if self.json {
+            say!("{}", pretty_json(&answer)?);
+            return Ok(());
+        }
+        if routes.is_empty() {
+            routes.extend(routing.all_routes().cloned());
+        }
+        print(&answer, &routes);
+        Ok(())
+    }
+
+    fn message(&self) -> anyhow::Result<Value> {
+        let made_up = [
+            &self.body,
+            &self.app_properties,
+            &self.system_properties,
+            &self.twin,
+        ];
+        if made_up.iter().all(|part| part.is_none()) {
+            return Ok(json!({"event": self.event.as_deref().unwrap_or("latest")}));
+        }
+        let read = |option, given: &Option<String>| {
+            given
+                .as_deref()
+                .map(|given| input::json(option, given))
+                .transpose()
+        };
+        let usual = json!({"contentType": "application/json", "contentEncoding": "utf-8"});
+        let system = read("--system-properties", &self.system_properties)?;
+        Ok(json!({
+            "routingSource": self.source_type,
+            "twin": read("--twin", &self.twin)?,
+            "message": {
+                "body": self.body,
+                "appProperties": read("--app-properties", &self.app_properties)?,
+                "systemProperties": system.map_or(usual, |given| json!(given)),
+            },
+        }))
+    }
+}
+
+fn print(answer: &RouteTestResult, routes: &[Route]) {
+    if let (Some(event), Some(message)) = (&answer.event, &answer.message) {
+        let paint = Paint::stdout();
+        let system = |name: &str| {
+            let properties = message.system_properties.as_ref();
+            properties
+                .and_then(|all| all.get(name))
+                .cloned()
+                .unwrap_or_default()
+        };
+        let (device, time) = (system("connectionDeviceId"), system("enqueuedTime"));
+        say!(
+            "event {} of {}, {}",
+            paint.strong(event),
+            paint.name(device),
+            one_line(&time)
+        );
+        say!(
+            "  properties  {}",
+            one_line(&json!(message.app_properties).to_string())
+        );
+        say!(
+            "  body        {:.400}\n",
+            one_line(message.body.as_deref().unwrap_or("(no text)"))
+        );
+    }
+    let mut table = Table::new(["route", "result", "endpoint", "condition"]);
+    let mut misses_body = false;
+    for route in routes {
+        let Some(result) = answer.result.as_ref().or(answer.results.get(&route.name)) else {
+            continue;
+        };
+        let condition = route.condition.as_deref().unwrap_or("true");
+        misses_body |= result != "true" && condition.to_ascii_lowercase().contains("$body");
+        let endpoint = route.endpoint_names.first().map_or("-", String::as_str);
+        table.row([route.name.as_str(), result.as_str(), endpoint, condition].map(str::to_owned));
+    }
+    tell!("{table}");
+    if let Some(note) = answer.note.as_deref().filter(|_| misses_body) {
+        say!("\n{}", one_line(note));
+    }
+}

@@ -1,0 +1,42 @@
+//! A twin for people.
+
+use roost::output::{Paint, pretty_json, say, value_text};
+use roost_model::Identity;
+use serde_json::Value;
+
+/// Prints the sections without `$metadata`, each with its `$version`.
+pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
+    let paint = Paint::stdout();
+    say!("{}", paint.strong(identity));
+    for (label, member) in [
+        ("connection", "connectionState"),
+        ("etag", "etag"),
+        ("version", "version"),
+    ] {
+        say!("  {label:<12}{}", value_text(&twin[member]));
+    }
+    let properties = &twin["properties"];
+    for (label, section) in [
+        ("tags", &twin["tags"]),
+        ("desired", &properties["desired"]),
+        ("reported", &properties["reported"]),
+    ] {
+        say!();
+        match section["$version"].as_u64() {
+            Some(version) => say!("{} (version {version})", paint.strong(&label)),
+            None => say!("{}", paint.strong(&label)),
+        }
+        say!("{}", pretty_json(&plain(section))?);
+    }
+    Ok(())
+}
+
+/// A section without what the hub adds.
+fn plain(section: &Value) -> Value {
+    let mut plain = section.clone();
+    if let Some(object) = plain.as_object_mut() {
+        object.remove("$metadata");
+        object.remove("$version");
+    }
+    plain
+}

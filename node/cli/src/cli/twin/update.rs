@@ -1,0 +1,131 @@
+//! `roost twin update`
+
+use anyhow::bail;
+use clap::Args;
+use reqwest::Method;
+use roost::output::{pretty_json, say};
+use serde::Serialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::print;
+use crate::cli::identity::IdentityArgs;
+use crate::cli::input;
+use crate::service::{ServiceClient, TargetArgs};
+
+const EXAMPLES: &str = "\
+Examples:
+  roost twin update thermostat-1 --desired '{\"interval\": 10}'
+  roost twin update thermostat-1 --tags '{\"site\": {\"floor\": 3}}' --desired '{\"old\": null}'
+  roost twin update gateway --module filter --replace --desired '{}'
+  roost twin update thermostat-1 --tags null
+  roost twin update thermostat-1 --desired desired.json
+  jq .desired backup.json | roost twin update thermostat-1 --replace --desired -
+
+Objects are merged, and null removes a property, unless --replace is given; null in place of an
+object removes all of it. Other fields stay as they are. A connected device is told of desired
+properties at once.";
+
+/// Change tags and desired properties of a device or module
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct UpdateArgs {
+    #[command(flatten)]
+    identity: IdentityArgs,
+
+    /// Tags as JSON, or a file with them; `-` is standard input
+    #[arg(long, value_name = "JSON", required_unless_present = "desired")]
+    tags: Option<String>,
+
+    /// Desired properties as JSON, or a file with them; `-` is standard input
+    #[arg(long, value_name = "JSON")]
+    desired: Option<String>,
+
+    /// Replace what is there instead of merging into it
+    #[arg(long)]
+    replace: bool,
+
+    /// Only if this is the twin's etag
+    #[arg(long, value_name = "ETAG")]
+    if_match: Option<String>,
+
+    /// Print the whole twin as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl UpdateArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let body = self.body()?;
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let method = if self.replace {
+            Method::PUT
+        } else {
+            Method::PATCH
+        };
+        let path = self.identity.twin_path(&[]);
+        let condition = self.if_match.as_deref();
+        let answer = client.send_json_if(method, &path, &body, condition).await?;
+        let twin: Value = answer.json().await?;
+        if self.json {
+            say!("{}", pretty_json(&twin)?);
+            return Ok(());
+        }
+        print::twin(&self.identity.identity(), &twin)
+    }
+
+    fn body(&self) -> anyhow::Result<Body> {
+        if self.tags.as_deref() == Some("-") && self.desired.as_deref() == Some("-") {
+            bail!("only one of --tags and --desired can be read from standard input");
+        }
+        let read = |option, given: &Option<String>| {
+            let given = given.as_deref();
+            given.map(|given| section(option, given)).transpose()
+        };
+        let tags = read("--tags", &self.tags)?;
+        let desired = read("--desired", &self.desired)?;
+        let properties = desired.map(|desired| Properties { desired });
+        Ok(Body { tags, properties })
+    }
+}
+
+/// The sections as they were written.
+#[derive(Debug, Serialize)]
+struct Body {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tags: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    properties: Option<Properties>,
+}
+
+#[derive(Debug, Serialize)]
+struct Properties {
+    desired: Box<RawValue>,
+}
+
+fn section(option: &str, given: &str) -> anyhow::Result<Box<RawValue>> {
+    let json = input::json(option, given)?;
+    if !(json.get().starts_with('{') || json.get() == "null") {
+        bail!("{option} must be a JSON object, or null to remove all of it");
+    }
+    Ok(json)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sections_are_objects_or_null() {
+        for text in [r#"{"a":1}"#, "null"] {
+            assert_eq!(section("--tags", text).unwrap().get(), text);
+        }
+        for text in ["1", "[]", "\"x\"", "{", ""] {
+            let refused = section("--tags", text).unwrap_err().to_string();
+            assert!(refused.starts_with("--tags"), "{refused}");
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! `roost dev`: a cluster of real node processes on this machine's loopback addresses.
+//!
+//! ```text
+//! settings (dev.toml) ─► ports free? ─► certificates, policies, node-{i}.toml
+//!                                                          │
+//!      dev.json, summary ◄── devices ◄── /readyz of each ◄─┴─ one process per node
+//!            │
+//!       supervise: report deaths and returns ── SIGINT/SIGTERM ──► stop all
+//! ```
+//!
+//! A node that dies is not started again: that is what the printed command is for, and a node that
+//! is started by hand is recognised by the lock on its data folder.
+
+mod dashboard;
+mod error;
+mod files;
+mod manifest;
+mod nodes;
+mod policies;
+mod ports;
+mod process;
+mod ready;
+mod rollback;
+mod rsa;
+mod settings;
+mod summary;
+mod supervise;
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use roost::output::note;
+use roost::signals::Signals;
+use roost_model::{HubName, SymmetricKey};
+
+use files::Prepared;
+use nodes::DevNode;
+use rollback::Rollback;
+use settings::{Settings, Wanted};
+use summary::Summary;
+use supervise::Supervisor;
+
+pub(crate) use dashboard::{LINK_LIFETIME, sign_in_link};
+pub(crate) use error::DevError;
+pub(crate) use manifest::Manifest;
+
+/// How long the certificates are valid; they are made anew at every start.
+const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 60);
+
+/// The default folder of `roost dev`, in which the other commands look for a cluster.
+pub(crate) const DEFAULT_DATA: &str = "roost-data";
+
+/// The options of the command line; missing ones come from the folder's earlier run.
+#[derive(Debug)]
+pub(crate) struct Options {
+    pub(crate) directory: PathBuf,
+    pub(crate) fresh: bool,
+    pub(crate) nodes: Option<u8>,
+    pub(crate) hub: Option<String>,
+    pub(crate) partitions: Option<u16>,
+    pub(crate) first_address: Option<Ipv4Addr>,
+    pub(crate) hostname: Option<HubName>,
+    /// The primary key of every policy.
+    pub(crate) key: Option<SymmetricKey>,
+    /// A further address at which the first node takes clients. Later runs do not remember it.
+    pub(crate) listen: Option<Ipv4Addr>,
+    /// Whether the nodes also take MQTT without TLS. Later runs do not remember it.
+    pub(crate) plaintext: bool,
+    pub(crate) until_stdin_closes: bool,
+}
+
+/// Runs the cluster until it is told to stop. `populate` runs once the nodes serve, before `dev.json` is written.
+///
+/// # Errors
+/// The cluster cannot be started; what was started is stopped again.
+pub(crate) async fn run(
+    options: Options,
+    populate: impl AsyncFnOnce(&Manifest) -> Result<(), DevError>,
+) -> Result<(), DevError> {
+    let started = Instant::now();
+    let mut signals = Signals::listen().map_err(DevError::Signals)?;
+    if options.until_stdin_closes {
+        signals = signals.until_stdin_closes();
+    }
+    let directory = std::path::absolute(&options.directory).map_err(|source| DevError::Folder {
+        path: options.directory.clone(),
+        source,
+    })?;
+    let (settings, nodes) = plan(&directory, &options)?;
+    if options.fresh {
+        settings::wipe(&directory)?;
+    }
+    let rollback = Rollback::record(&directory)?;
+    let prepared = settings
+        .save(&directory)
+        .and_then(|()| files::prepare(&directory, &settings, &nodes, options.key.as_ref()))
+        .inspect_err(|_| rollback.undo())?;
+    manifest::remove(&directory)?;
+
+    let mut supervisor = Supervisor::start(nodes).inspect_err(|_| rollback.undo())?;
+    let came_up = tokio::select! {
+        biased;
+        () = signals.stop() => Err(DevError::Interrupted),
+        manifest = come_up(&mut supervisor, &settings, &prepared, populate) => manifest,
+    };
+    let manifest = match came_up.and_then(|manifest| manifest.write(&directory).map(|()| manifest))
+    {
+        Ok(manifest) => manifest,
+        Err(error) => {
+            supervisor.stop_all(&mut signals).await;
+            return match error {
+                DevError::Interrupted => Ok(()),
+                // These errors name a log in the folder.
+                DevError::Ended { .. } | DevError::NotReady { .. } => Err(error),
+                error => {
+                    rollback.undo();
+                    Err(error)
+                }
+            };
+        }
+    };
+    let summary = Summary {
+        manifest: &manifest,
+        directory: &directory,
+        settings: &settings,
+        listen: options.listen,
+        plaintext: options.plaintext,
+        took: started.elapsed(),
+    };
+    note!("{summary}");
+    prepared.rsa.complete();
+    tokio::select! {
+        () = supervisor.watch(manifest, &directory) => {}
+        () = signals.stop() => {}
+    }
+    supervisor.stop_all(&mut signals).await;
+    Ok(())
+}
+
+/// Checks the options against the folder and the machine's ports, and changes nothing.
+fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>), DevError> {
+    let wanted = Wanted {
+        nodes: options.nodes,
+        hub: options.hub.clone(),
+        partitions: options.partitions,
+        first_address: options.first_address,
+        hostname: options.hostname.clone(),
+        listens_on_all: options
+            .listen
+            .is_some_and(|address| address.is_unspecified()),
+    };
+    let settings = match options.fresh {
+        true => Settings::new(wanted)?,
+        false => Settings::load_or_default(directory, wanted)?,
+    };
+    let mut nodes = nodes::plan(directory, &settings, options.listen)?;
+    ports::check_no_node_runs(directory)?;
+    let dashboard_port = dashboard::free_port(&nodes);
+    for node in &mut nodes {
+        node.dashboard_port = dashboard_port;
+        node.takes_plaintext = options.plaintext;
+    }
+    ports::check(&nodes)?;
+    Ok((settings, nodes))
+}
+
+async fn come_up(
+    supervisor: &mut Supervisor,
+    settings: &Settings,
+    prepared: &Prepared,
+    populate: impl AsyncFnOnce(&Manifest) -> Result<(), DevError>,
+) -> Result<Manifest, DevError> {
+    supervisor.until_ready().await?;
+    let manifest = Manifest::new(settings, prepared, supervisor.processes())?;
+    populate(&manifest).await?;
+    Ok(manifest)
+}

@@ -1,0 +1,56 @@
+//! The dashboard of a development cluster, and links that sign in to any dashboard.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use roost::clock;
+use roost_http::DashboardConfig;
+use roost_model::sas::encode_resource;
+use roost_model::{ConnectionString, ConnectionSubject, sign};
+
+use super::nodes::DevNode;
+
+/// How long a link signs in.
+pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(5 * 60);
+
+/// Ports that are tried, from the usual one on.
+const CANDIDATE_PORTS: u16 = 20;
+
+/// A link with a token for each key behind `#`, which browsers do not send to servers.
+pub(crate) fn sign_in_link(url: &str, keys: &[ConnectionString], lifetime: Duration) -> String {
+    let fields = |key: &ConnectionString| {
+        let ConnectionSubject::Policy(policy) = &key.subject else {
+            return None;
+        };
+        let resource = encode_resource(&key.host, &["ui", "sign-in"]);
+        let token = sign(&resource, &key.key, clock::after(lifetime), Some(policy));
+        Some(token.split_once(' ')?.1.to_owned())
+    };
+    let tokens: Vec<String> = keys.iter().filter_map(fields).collect();
+    format!("{url}/#{}", tokens.join(","))
+}
+
+/// The first port that is free at every node: another program on the usual one must not stop the cluster.
+pub(super) fn free_port(nodes: &[DevNode]) -> Option<u16> {
+    let mut ports = (DashboardConfig::USUAL_PORT..).take(CANDIDATE_PORTS.into());
+    ports.find(|&port| {
+        let mut sockets = nodes.iter().flat_map(|node| node.client_sockets(port));
+        sockets.all(|socket| TcpListener::bind(socket).is_ok())
+    })
+}
+
+/// Plain HTTP while only this machine can connect, which spares the browser's warning about the development CA.
+pub(super) fn config(node: &DevNode) -> DashboardConfig {
+    let mut config = DashboardConfig::default();
+    if let Some(port) = node.dashboard_port {
+        config.listen = node.client_sockets(port);
+        config.tls = config.listen.iter().any(|one| !one.ip().is_loopback());
+    }
+    config
+}
+
+/// The address of the node's dashboard for a browser on this machine.
+pub(super) fn url(node: &DevNode) -> Option<String> {
+    let scheme = if config(node).tls { "https" } else { "http" };
+    Some(format!("{scheme}://{}", node.socket(node.dashboard_port?)))
+}

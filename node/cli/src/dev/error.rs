@@ -1,0 +1,99 @@
+//! Why a development cluster does not run, in words that say what to do.
+
+use std::io;
+use std::path::PathBuf;
+
+use roost::daemon::config::ConfigError;
+use roost::files::FileError;
+use roost::policies::PolicyError;
+
+use crate::pki::PkiError;
+
+/// Why `roost dev` failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DevError {
+    #[error("cannot use the folder {}: {source}", path.display())]
+    Folder { path: PathBuf, source: io::Error },
+    #[error(
+        "{} holds files that `roost dev` did not make; --fresh would delete them, so give --data another folder",
+        .0.display()
+    )]
+    NotOurs(PathBuf),
+    #[error(
+        "{} holds a cluster with {option} {kept}, which cannot be changed to {asked}; leave {option} out to start it as it is, or add --fresh to delete it and start anew",
+        path.display()
+    )]
+    Changed {
+        path: PathBuf,
+        option: &'static str,
+        kept: String,
+        asked: String,
+    },
+    #[error("{}: {problem}", path.display())]
+    Settings { path: PathBuf, problem: String },
+    #[error("--hub: {0}")]
+    HubName(#[from] roost_model::InvalidHubName),
+    #[error(
+        "{first} must be a loopback address with room for {nodes} in a row: node i listens on the i-th address from there, and 127.255.255.254 is the last"
+    )]
+    Addresses {
+        first: std::net::Ipv4Addr,
+        nodes: u8,
+    },
+    #[error(
+        "node {id} of this folder still runs as process {pid}, from an earlier `roost dev` or started by hand; stop it with `kill {pid}`"
+    )]
+    StillRunning { id: u8, pid: u32 },
+    #[error(
+        "--listen {listen} takes ports that the other nodes of a cluster of {nodes} need; use --nodes 1, or another address of this machine"
+    )]
+    ListenOverlaps {
+        listen: std::net::Ipv4Addr,
+        nodes: u8,
+    },
+    #[error(
+        "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start anew",
+        .0.display()
+    )]
+    OtherKey(PathBuf),
+    #[error("--devices: {0}")]
+    Devices(String),
+    #[error("--plaintext: {0}")]
+    Plaintext(String),
+    #[error("{0}")]
+    Ports(String),
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Pki(#[from] PkiError),
+    #[error(transparent)]
+    Policy(#[from] PolicyError),
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error("cannot start node {id}: {source}")]
+    Spawn { id: u8, source: io::Error },
+    #[error("node {id} exited before it was ready ({how}); the end of {}:\n{tail}", log.display())]
+    Ended {
+        id: u8,
+        how: String,
+        log: PathBuf,
+        tail: String,
+    },
+    #[error(
+        "node {id} was not ready after {seconds} s ({last}); the end of {}:\n{tail}",
+        log.display()
+    )]
+    NotReady {
+        id: u8,
+        seconds: u64,
+        last: String,
+        log: PathBuf,
+        tail: String,
+    },
+    #[error("cannot listen for signals: {0}")]
+    Signals(io::Error),
+    #[error("cannot poll for readiness: {0}")]
+    Poll(#[from] reqwest::Error),
+    #[error("interrupted")]
+    Interrupted,
+}

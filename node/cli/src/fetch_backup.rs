@@ -1,0 +1,309 @@
+//! Asks a running hub for one part after the other.
+//!
+//! After a broken connection events go on where they stopped, and so do files, each from its beginning. The rows of a partition begin anew, since they must be
+//! of one moment.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::{Buf as _, Bytes, BytesMut};
+use reqwest::Response;
+use roost::backup::{Backup, Contents, Frame, Kind, Output};
+use roost::output::Bar;
+use roost_cluster::rpc::MAX_PAYLOAD;
+use roost_model::file::FileContent;
+use roost_model::{ByteSize, PartitionId};
+use roost_partition::PartitionBackup;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::service::{ServiceClient, ServiceError};
+
+/// A connection that is silent for so long is dead.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long attempts may fail without bringing the backup further.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The burst with which a rate-limited backup may catch up after a delay.
+const MAX_BURST: Duration = Duration::from_millis(50);
+/// Their ids stand in the request's URL.
+const FILES_PER_REQUEST: usize = 64;
+/// Nodes free no file's bytes for this long after each renewal.
+const HOLD_DURATION: Duration = Duration::from_secs(90);
+const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
+const NO_PARTITION: PartitionId = PartitionId(0);
+
+/// The scope and the rate limit of a backup.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Options {
+    pub(crate) events: bool,
+    pub(crate) files: bool,
+    /// Bytes a second, at most.
+    pub(crate) rate: Option<ByteSize>,
+}
+
+struct Fetch<'a> {
+    client: &'a ServiceClient,
+    output: &'a Output,
+    contents: Contents,
+    rate: Option<ByteSize>,
+    /// When the rate allows the next piece.
+    due: Instant,
+    bytes: u64,
+    bar: Bar,
+    /// The files that are being asked for.
+    batch: Vec<FileContent>,
+}
+
+/// A part has ended before its last piece.
+#[derive(Debug, thiserror::Error)]
+#[error("the hub's answer broke off; its log may say why")]
+struct BrokenOff;
+
+/// Writes a whole backup; gives what it holds, and about its size in bytes.
+///
+/// # Errors
+/// The hub refuses or stays away, or the output fails.
+pub(crate) async fn fetch(
+    client: &ServiceClient,
+    output: &Output,
+    options: Options,
+) -> anyhow::Result<(Backup, u64)> {
+    let mut fetch = Fetch {
+        client,
+        output,
+        contents: Contents::default(),
+        rate: options.rate,
+        due: Instant::now(),
+        bytes: 0,
+        bar: Bar::bytes(None),
+        batch: Vec::new(),
+    };
+    fetch.part(Kind::Hub, NO_PARTITION).await?;
+    let partitions = (0..)
+        .map(PartitionId)
+        .take(fetch.contents.partitions().len());
+    if options.files {
+        with_files_held(client, Box::pin(fetch.rows_and_files(true))).await?;
+    } else {
+        fetch.rows_and_files(false).await?;
+    }
+    if options.events {
+        let events: u64 = fetch
+            .contents
+            .partitions()
+            .iter()
+            .map(PartitionBackup::event_bytes)
+            .sum();
+        fetch.bar = Bar::bytes(Some(fetch.bytes + events));
+        for id in partitions {
+            fetch.bar.say(&format!("events of partition {id}"));
+            fetch
+                .part(Kind::Events, id)
+                .await
+                .with_context(|| format!("cannot back up partition {id}"))?;
+        }
+    }
+    fetch.part(Kind::Hub, NO_PARTITION).await?;
+    let backup = std::mem::take(&mut fetch.contents).finish()?;
+    fetch.store(Kind::End, NO_PARTITION, Bytes::new()).await?;
+    Ok((backup, fetch.bytes))
+}
+
+/// Keeps the bytes of files that are deleted or replaced while `work` runs. A hub of an earlier release has no files,
+/// and refuses the hold.
+async fn with_files_held<T>(client: &ServiceClient, work: impl Future<Output = T>) -> T {
+    let id = rand::random::<u64>().to_string();
+    let hold = async |duration: Duration| {
+        let query = [
+            ("id", id.as_str()),
+            ("seconds", &duration.as_secs().to_string()),
+        ];
+        let request = client.upload(&["admin", "backup", "hold"], &query, Vec::new().into());
+        let _ = timeout(HOLD_RENEWAL_INTERVAL, request).await;
+    };
+    hold(HOLD_DURATION).await;
+    let mut work = std::pin::pin!(work);
+    loop {
+        let renew = async {
+            sleep(HOLD_RENEWAL_INTERVAL).await;
+            hold(HOLD_DURATION).await;
+        };
+        tokio::select! {
+            done = &mut work => {
+                hold(Duration::ZERO).await;
+                return done;
+            }
+            () = renew => {}
+        }
+    }
+}
+
+impl Fetch<'_> {
+    async fn rows_and_files(&mut self, with_files: bool) -> anyhow::Result<()> {
+        let partitions = (0..)
+            .map(PartitionId)
+            .take(self.contents.partitions().len());
+        for id in partitions.clone() {
+            self.bar.say(&format!("devices of partition {id}"));
+            let rows = self.part(Kind::Rows, id).await;
+            rows.with_context(|| format!("cannot back up partition {id}"))?;
+        }
+        for id in partitions.filter(|_| with_files) {
+            let wanted = Vec::from_iter(
+                self.contents
+                    .partition(id)?
+                    .files()
+                    .missing()
+                    .iter()
+                    .copied(),
+            );
+            for batch in wanted.chunks(FILES_PER_REQUEST) {
+                self.bar.say(&format!("files of partition {id}"));
+                self.batch = batch.to_vec();
+                let files = self.part(Kind::Files, id).await;
+                files.with_context(|| format!("cannot back up the files of partition {id}"))?;
+            }
+        }
+        if let Some(reason) = self.contents.unreadable.take() {
+            self.bar
+                .note(&format!("some files cannot be read: {reason}"));
+        }
+        Ok(())
+    }
+
+    async fn part(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
+        let mut failing_since = None;
+        loop {
+            let before = self.bytes;
+            let Err(error) = self.attempt(kind, id).await else {
+                return Ok(());
+            };
+            let may_pass = match error.downcast_ref::<ServiceError>() {
+                // A hub that was never reached is more likely misspelt than away.
+                Some(ServiceError::Unreachable { .. }) => self.bytes > 0,
+                Some(error) => error.is_transient(),
+                None => error.is::<BrokenOff>(),
+            };
+            let has_read = self.bytes > before;
+            if has_read && matches!(kind, Kind::Events | Kind::Files) {
+                failing_since = None;
+            }
+            if may_pass && failing_since.is_none() {
+                self.bar.note(&format!("{error}; retrying for a minute"));
+            }
+            if !may_pass || failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT
+            {
+                return Err(error);
+            }
+            if has_read && kind == Kind::Rows {
+                self.store(Kind::Discard, id, Bytes::new()).await?;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
+        let mut response = timeout(IDLE_TIMEOUT, self.request(kind, id))
+            .await
+            .map_err(|_| BrokenOff)??;
+        let mut rest = Bytes::new();
+        loop {
+            let length = read_exact(&mut response, &mut rest, size_of::<u32>())
+                .await?
+                .get_u32_le();
+            match length as usize {
+                0 => return Ok(()),
+                length @ ..=MAX_PAYLOAD => {
+                    let piece = read_exact(&mut response, &mut rest, length).await?;
+                    self.store(kind, id, piece).await?;
+                }
+                _ => bail!("the answer is not part of a backup; is this the hub's HTTPS port?"),
+            }
+        }
+    }
+
+    async fn request(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<Response> {
+        let number = id.to_string();
+        let of_partition = |what| ["admin", "backup", "partitions", &number, what];
+        Ok(match kind {
+            Kind::Rows => self.client.download(&of_partition("rows"), &[]).await?,
+            Kind::Files => {
+                let missing = self.contents.partition(id)?.files().missing();
+                let wanted = self
+                    .batch
+                    .iter()
+                    .filter(|content| missing.contains(content));
+                let listed =
+                    URL_SAFE_NO_PAD.encode(Vec::from_iter(wanted.flat_map(FileContent::to_bytes)));
+                self.client
+                    .download(&of_partition("files"), &[("contents", &listed)])
+                    .await?
+            }
+            Kind::Events => {
+                let missing = self.contents.partition(id)?.missing_events();
+                let (from, to) = (missing.start.to_string(), missing.end.to_string());
+                self.client
+                    .download(&of_partition("events"), &[("from", &from), ("to", &to)])
+                    .await?
+            }
+            _ => match self
+                .client
+                .download(&["admin", "backup", "record"], &[])
+                .await
+            {
+                // The node runs release 0.2.
+                Err(error) if error.is_not_found() => {
+                    self.client
+                        .download(&["admin", "backup", "hub"], &[])
+                        .await?
+                }
+                answer => answer?,
+            },
+        })
+    }
+
+    async fn store(
+        &mut self,
+        kind: Kind,
+        partition: PartitionId,
+        payload: Bytes,
+    ) -> anyhow::Result<()> {
+        let length = payload.len();
+        let frame = Frame {
+            kind,
+            partition,
+            payload,
+        };
+        self.contents.add(frame.clone())?;
+        self.output.write(frame).await?;
+        self.bytes += length as u64;
+        self.bar.at(self.bytes);
+        if let Some(rate) = self.rate {
+            let takes = Duration::from_secs_f64(length as f64 / rate.bytes().max(1) as f64);
+            self.due = self.due.max(Instant::now() - MAX_BURST) + takes;
+            sleep_until(self.due).await;
+        }
+        Ok(())
+    }
+}
+
+/// The next `length` bytes of a body; `rest` keeps what has come beyond them.
+async fn read_exact(
+    response: &mut Response,
+    rest: &mut Bytes,
+    length: usize,
+) -> Result<Bytes, BrokenOff> {
+    let mut bytes = BytesMut::with_capacity(length);
+    while bytes.len() < length {
+        if rest.is_empty() {
+            let Ok(Ok(Some(chunk))) = timeout(IDLE_TIMEOUT, response.chunk()).await else {
+                return Err(BrokenOff);
+            };
+            *rest = chunk;
+        }
+        bytes.extend_from_slice(&rest.split_to(rest.len().min(length - bytes.len())));
+    }
+    Ok(bytes.freeze())
+}

@@ -1,0 +1,26 @@
+//! The command line, and what its commands need: the hub's HTTPS client, transfers, certificates, `roost dev`.
+//!
+//! This crate is internal to the `roost` binary and has no stable API.
+
+mod cli;
+mod dev;
+mod fetch_backup;
+mod pki;
+mod service;
+mod simulate;
+mod transfer;
+
+use std::process::ExitCode;
+
+/// Runs the command that the process's arguments name, and prints its error if it fails.
+pub fn run() -> ExitCode {
+    // Must precede the first TLS configuration. Fails only if a provider is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    match cli::Cli::from_arguments().execute() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            roost::output::print_error(&error);
+            ExitCode::FAILURE
+        }
+    }
+}

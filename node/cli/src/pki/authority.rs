@@ -1,0 +1,320 @@
+//! The certificate authority of one cluster.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rcgen::string::Ia5String;
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PKCS_RSA_SHA256,
+    RevokedCertParams, SanType, SerialNumber,
+};
+use roost::files::{self, Access};
+use roost_model::x509::{SubjectKey, certificates_from};
+use time::OffsetDateTime;
+
+use super::issued::{Issued, ServerName};
+use super::key::{self, KeyKind};
+use super::{PkiError, node_name};
+
+/// How long a CA is valid: as long as a cluster may live without new trust in every device.
+const AUTHORITY_LIFETIME: Duration = Duration::from_secs(20 * 365 * 24 * 60 * 60);
+
+/// Certificates are valid from a day before they are made, for devices whose clock is behind.
+const CLOCK_SKEW: Duration = Duration::from_secs(24 * 60 * 60);
+
+const CERTIFICATE_FILE: &str = "ca.pem";
+const KEY_FILE: &str = "ca-key.pem";
+
+/// Signs the certificates of one cluster.
+#[derive(Debug)]
+pub(crate) struct Authority {
+    certificate: PathBuf,
+    issuer: Issuer<'static, KeyPair>,
+    /// The kind of key in the certificates that it issues.
+    keys: KeyKind,
+}
+
+impl Authority {
+    /// Makes a CA called `name` in `folder`, with a key of this kind.
+    ///
+    /// # Errors
+    /// There is one already; the folder cannot be written.
+    pub(crate) fn create(folder: &Path, name: &str, kind: KeyKind) -> Result<Self, PkiError> {
+        Self::create_with(folder, name, kind, BasicConstraints::Constrained(0))
+    }
+
+    /// Makes a CA for the certificates of devices, which may have intermediates below it.
+    ///
+    /// # Errors
+    /// As for [`Authority::create`].
+    pub(crate) fn create_for_devices(
+        folder: &Path,
+        name: &str,
+        kind: KeyKind,
+    ) -> Result<Self, PkiError> {
+        Self::create_with(folder, name, kind, BasicConstraints::Unconstrained)
+    }
+
+    fn create_with(
+        folder: &Path,
+        name: &str,
+        kind: KeyKind,
+        constraints: BasicConstraints,
+    ) -> Result<Self, PkiError> {
+        let certificate = folder.join(CERTIFICATE_FILE);
+        let key_file = folder.join(KEY_FILE);
+        for file in [&certificate, &key_file] {
+            if file.exists() {
+                return Err(PkiError::Exists(file.clone()));
+            }
+        }
+        let key = kind.generate()?;
+        let mut params = named(name, AUTHORITY_LIFETIME)?;
+        params.is_ca = IsCa::Ca(constraints);
+        params.key_usages = vec![
+            KeyUsagePurpose::KeyCertSign,
+            KeyUsagePurpose::CrlSign,
+            KeyUsagePurpose::DigitalSignature,
+        ];
+        let signed = params.self_signed(&key)?;
+        files::create_folder(folder)?;
+        // The certificate comes last: where it is, its key is.
+        files::write(&key_file, &key.serialize_pem(), Access::Owner)?;
+        files::write(&certificate, &signed.pem(), Access::Everyone)?;
+        Ok(Self {
+            certificate,
+            issuer: Issuer::new(params, key),
+            keys: KeyKind::default(),
+        })
+    }
+
+    /// Reads the CA in `folder`.
+    ///
+    /// # Errors
+    /// There is none, or its files are damaged.
+    pub(crate) fn load(folder: &Path) -> Result<Self, PkiError> {
+        let certificate = folder.join(CERTIFICATE_FILE);
+        if !certificate.is_file() {
+            return Err(PkiError::Missing(folder.to_owned()));
+        }
+        Self::from_files(&certificate, &folder.join(KEY_FILE))
+    }
+
+    /// The CA with this certificate and key, PEM or DER, whichever tool has made them.
+    ///
+    /// # Errors
+    /// A file cannot be read or used; they do not go together.
+    pub(crate) fn from_files(certificate: &Path, key: &Path) -> Result<Self, PkiError> {
+        let unusable = |reason: String| PkiError::Certificate {
+            path: certificate.to_owned(),
+            reason,
+        };
+        let found = certificates_from(&files::read_bytes(certificate)?);
+        let found = found.map_err(|error| unusable(error.to_string()))?;
+        let pair = key::read(key)?;
+        let is_own = |der: &&Vec<u8>| {
+            SubjectKey::read(der).is_ok_and(|subject| subject.bits == pair.public_key_raw())
+        };
+        let Some(own) = found.iter().find(is_own) else {
+            let key = key.display();
+            return Err(unusable(format!("the key {key} does not belong to it")));
+        };
+        let issuer = Issuer::from_ca_cert_der(&own.as_slice().into(), pair);
+        Ok(Self {
+            certificate: certificate.to_owned(),
+            issuer: issuer.map_err(|error| unusable(error.to_string()))?,
+            keys: KeyKind::default(),
+        })
+    }
+
+    /// The same CA, whose certificates have keys of this kind from now on.
+    pub(crate) fn with_keys(self, keys: KeyKind) -> Self {
+        Self { keys, ..self }
+    }
+
+    /// The CA in `folder`, made now when there is none.
+    ///
+    /// # Errors
+    /// As for [`Authority::load`] and [`Authority::create`].
+    pub(crate) fn load_or_create(folder: &Path, name: &str) -> Result<Self, PkiError> {
+        if folder.join(CERTIFICATE_FILE).is_file() {
+            return Self::load(folder);
+        }
+        // A key without its certificate is what an interrupted creation leaves; nothing was signed.
+        let orphan = folder.join(KEY_FILE);
+        if orphan.is_file() {
+            std::fs::remove_file(&orphan).ok();
+        }
+        Self::create(folder, name, KeyKind::default())
+    }
+
+    /// The PEM file that clients and nodes trust.
+    pub(crate) fn certificate_file(&self) -> &Path {
+        &self.certificate
+    }
+
+    /// A certificate for the links of node `id` to the other nodes, in both directions.
+    ///
+    /// # Errors
+    /// Signing fails.
+    pub(crate) fn issue_node(&self, id: u64, lifetime: Duration) -> Result<Issued, PkiError> {
+        let name = node_name(id);
+        let mut params = named(&name, lifetime)?;
+        params.subject_alt_names = vec![SanType::DnsName(dns_name(&name)?)];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
+        self.issue(params)
+    }
+
+    /// A server certificate for `names`, of which there must be at least one; the first is its
+    /// common name.
+    ///
+    /// # Errors
+    /// A name that no certificate can hold; signing fails.
+    pub(crate) fn issue_server(
+        &self,
+        names: &[ServerName],
+        lifetime: Duration,
+    ) -> Result<Issued, PkiError> {
+        self.sign(server(names, lifetime)?, &self.keys.generate()?)
+    }
+
+    /// The same for a key that is there already.
+    ///
+    /// # Errors
+    /// As for [`Authority::issue_server`]; the key cannot be read.
+    pub(crate) fn issue_server_for(
+        &self,
+        key: &Path,
+        names: &[ServerName],
+        lifetime: Duration,
+    ) -> Result<Issued, PkiError> {
+        let mut params = server(names, lifetime)?;
+        // By default the serial number follows from the key, and a CA must not give one out twice (RFC 5280, 4.1.2.2).
+        params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
+        self.sign(params, &key::read(key)?)
+    }
+
+    /// A certificate with which a device, or whoever proves possession of the CA, shows that it
+    /// is `common_name`.
+    ///
+    /// # Errors
+    /// Signing fails.
+    pub(crate) fn issue_client(
+        &self,
+        common_name: &str,
+        lifetime: Duration,
+    ) -> Result<Issued, PkiError> {
+        let mut params = named(common_name, lifetime)?;
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        self.issue(params)
+    }
+
+    /// A revocation list, PEM, in force from now on.
+    ///
+    /// # Errors
+    /// Signing fails.
+    pub(crate) fn revocation_list(
+        &self,
+        number: u64,
+        revoked: &[Vec<u8>],
+        lifetime: Duration,
+    ) -> Result<String, PkiError> {
+        let now = OffsetDateTime::now_utc();
+        let entry = |serial: &Vec<u8>| RevokedCertParams {
+            serial_number: SerialNumber::from_slice(serial),
+            revocation_time: now,
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: now,
+            next_update: now + lifetime,
+            crl_number: SerialNumber::from(number),
+            issuing_distribution_point: None,
+            revoked_certs: revoked.iter().map(entry).collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        Ok(list.signed_by(&self.issuer)?.pem()?)
+    }
+
+    fn issue(&self, params: CertificateParams) -> Result<Issued, PkiError> {
+        self.sign(params, &self.keys.generate()?)
+    }
+
+    fn sign(&self, mut params: CertificateParams, key: &KeyPair) -> Result<Issued, PkiError> {
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = usages(key);
+        let certificate = params.signed_by(key, &self.issuer)?;
+        Ok(Issued {
+            certificate: certificate.pem(),
+            key: key.serialize_pem(),
+        })
+    }
+}
+
+/// A certificate that nobody has signed but its own key, which is of this kind.
+///
+/// # Errors
+/// The key cannot be made.
+pub(crate) fn self_signed(
+    common_name: &str,
+    lifetime: Duration,
+    kind: KeyKind,
+) -> Result<Issued, PkiError> {
+    let key = kind.generate()?;
+    let mut params = named(common_name, lifetime)?;
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    params.key_usages = usages(&key);
+    let certificate = params.self_signed(&key)?;
+    Ok(Issued {
+        certificate: certificate.pem(),
+        key: key.serialize_pem(),
+    })
+}
+
+/// The key usages. Old clients want to see that an RSA key may encrypt, though none does any more.
+fn usages(key: &KeyPair) -> Vec<KeyUsagePurpose> {
+    let mut usages = vec![KeyUsagePurpose::DigitalSignature];
+    if key.algorithm() == &PKCS_RSA_SHA256 {
+        usages.push(KeyUsagePurpose::KeyEncipherment);
+    }
+    usages
+}
+
+fn server(names: &[ServerName], lifetime: Duration) -> Result<CertificateParams, PkiError> {
+    let Some(first) = names.first() else {
+        return Err(PkiError::Name(String::new()));
+    };
+    let mut params = named(&first.to_string(), lifetime)?;
+    params.subject_alt_names = names
+        .iter()
+        .map(|name| match name {
+            ServerName::Address(address) => Ok(SanType::IpAddress(*address)),
+            ServerName::Dns(name) => Ok(SanType::DnsName(dns_name(name)?)),
+        })
+        .collect::<Result<_, PkiError>>()?;
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    Ok(params)
+}
+
+fn named(name: &str, lifetime: Duration) -> Result<CertificateParams, PkiError> {
+    let now = OffsetDateTime::now_utc();
+    let mut params = CertificateParams::new(Vec::new())?;
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    params
+        .distinguished_name
+        .push(DnType::OrganizationName, "Roost");
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.not_before = now - CLOCK_SKEW;
+    params.not_after = now + lifetime;
+    Ok(params)
+}
+
+fn dns_name(name: &str) -> Result<Ia5String, PkiError> {
+    Ia5String::try_from(name).map_err(|_| PkiError::Name(name.to_owned()))
+}

@@ -1,0 +1,411 @@
+//! Requests to a hub, each with a fresh token.
+
+mod query;
+mod stream;
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::header::AUTHORIZATION;
+use reqwest::{Body, Method, RequestBuilder, Response, Url};
+use roost::clock;
+use roost_model::{ConnectionString, sign};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::error::Refusal;
+use super::failure;
+use super::{ServiceError, Target, trust};
+
+/// The version that the service SDKs of the time send.
+const API_VERSION: &str = "2021-04-12";
+
+/// How long a token is valid; each request has its own, and a stream is checked when it starts.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The timeout of a whole request and its answer; streams have none.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Everything but the unreserved characters of RFC 3986.
+const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+/// Talks to one hub in the name of one policy.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceClient {
+    http: reqwest::Client,
+    hosts: Arc<Hosts>,
+    identity: ConnectionString,
+    policy: String,
+    /// The file of trusted certificates.
+    ca: Option<Arc<Path>>,
+}
+
+/// Where the hub can be reached.
+#[derive(Debug)]
+struct Hosts {
+    /// One at least.
+    all: Vec<String>,
+    /// The place of the one that answered last.
+    used: AtomicUsize,
+}
+
+/// A successful answer.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    response: Response,
+    dial: String,
+}
+
+impl Hosts {
+    fn used(&self) -> &str {
+        &self.all[self.used.load(Ordering::Relaxed) % self.all.len()]
+    }
+
+    /// Switches from a failed host to the next, unless another request has done so.
+    fn pass_over(&self, failed: &str) {
+        if self.used() == failed {
+            self.used.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl ServiceClient {
+    /// # Errors
+    /// The connection string is a device's; the CA's file is unusable.
+    pub(crate) fn new(target: &Target) -> Result<Self, ServiceError> {
+        let tls = target.ca().map(trust::trusting).transpose()?;
+        Ok(Self {
+            http: http_client(tls, &target.hosts)?,
+            hosts: Arc::new(Hosts {
+                all: target.hosts.clone(),
+                used: AtomicUsize::new(0),
+            }),
+            policy: target.policy()?.to_owned(),
+            identity: target.connection_string.clone(),
+            ca: target.ca().map(Arc::from),
+        })
+    }
+
+    /// The host that connection strings of this hub name.
+    pub(crate) fn host(&self) -> &roost_model::HubName {
+        &self.identity.host
+    }
+
+    /// `GET` of a path; segments are encoded, queries are pairs.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn get(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> Result<Answer, ServiceError> {
+        self.send(
+            self.request(Method::GET, path, query)
+                .timeout(REQUEST_TIMEOUT),
+        )
+        .await
+    }
+
+    /// As [`ServiceClient::get`], for what the hub may take long to answer.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn get_within(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        limit: Duration,
+    ) -> Result<Answer, ServiceError> {
+        self.send(self.request(Method::GET, path, query).timeout(limit))
+            .await
+    }
+
+    /// `PUT` or `POST` of a JSON document.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn send_json(
+        &self,
+        method: Method,
+        path: &[&str],
+        body: &(impl Serialize + Sync),
+    ) -> Result<Answer, ServiceError> {
+        self.send_json_within(method, path, body, REQUEST_TIMEOUT)
+            .await
+    }
+
+    /// As [`ServiceClient::send_json`], under the condition that what is there has this entity tag.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn send_json_if(
+        &self,
+        method: Method,
+        path: &[&str],
+        body: &(impl Serialize + Sync),
+        etag: Option<&str>,
+    ) -> Result<Answer, ServiceError> {
+        let mut request = self.request(method, path, &[]).json(body);
+        if let Some(etag) = etag {
+            request = request.header("If-Match", format!("\"{}\"", etag.trim_matches('"')));
+        }
+        self.send(request.timeout(REQUEST_TIMEOUT)).await
+    }
+
+    /// As [`ServiceClient::send_json`], for a request that the hub may take long to answer.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn send_json_within(
+        &self,
+        method: Method,
+        path: &[&str],
+        body: &(impl Serialize + Sync),
+        limit: Duration,
+    ) -> Result<Answer, ServiceError> {
+        self.send(self.request(method, path, &[]).json(body).timeout(limit))
+            .await
+    }
+
+    /// `PUT` or `POST` of bytes as they are.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn send_bytes(
+        &self,
+        method: Method,
+        path: &[&str],
+        body: Vec<u8>,
+    ) -> Result<Answer, ServiceError> {
+        let request = self.request(method, path, &[]).body(body);
+        self.send(request.timeout(REQUEST_TIMEOUT)).await
+    }
+
+    /// `DELETE`, whatever the version of what is there.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn delete(&self, path: &[&str]) -> Result<Answer, ServiceError> {
+        let request = self
+            .request(Method::DELETE, path, &[])
+            .header("If-Match", "*");
+        self.send(request.timeout(REQUEST_TIMEOUT)).await
+    }
+
+    /// `GET` of a stream of server-sent events, which goes on until one side ends it.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn stream(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> Result<Response, ServiceError> {
+        let request = self
+            .request(Method::GET, path, query)
+            .header("Accept", "text/event-stream");
+        Ok(self.send(request).await?.response)
+    }
+
+    /// `GET` of a body of any length.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn download(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> Result<Response, ServiceError> {
+        let request = self.request(Method::GET, path, query);
+        Ok(self.send(request).await?.response)
+    }
+
+    /// `POST` of a body of any length, whose answer may begin before it has been sent.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn upload(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        body: Body,
+    ) -> Result<Response, ServiceError> {
+        let request = self.request(Method::POST, path, query).body(body);
+        Ok(self.send(request).await?.response)
+    }
+
+    /// Sorts an error that happened while a stream was read.
+    pub(crate) fn stream_error(&self, error: &reqwest::Error) -> ServiceError {
+        self.failure(self.hosts.used(), error)
+    }
+
+    fn failure(&self, host: &str, error: &reqwest::Error) -> ServiceError {
+        ServiceError::transport(host, self.ca.as_deref(), error)
+    }
+
+    pub(super) fn request(
+        &self,
+        method: Method,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> RequestBuilder {
+        let mut url = format!("https://{}", self.hosts.used());
+        for segment in path {
+            url.push('/');
+            url.extend(utf8_percent_encode(segment, SEGMENT));
+        }
+        let resource = utf8_percent_encode(self.identity.host.as_str(), SEGMENT).to_string();
+        let expires = clock::after(TOKEN_LIFETIME);
+        let token = sign(&resource, &self.identity.key, expires, Some(&self.policy));
+        self.http
+            .request(method, url)
+            .query(&[("api-version", API_VERSION)])
+            .query(query)
+            .header(AUTHORIZATION, token)
+    }
+
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Answer, ServiceError> {
+        let (response, dial) = self.execute(request).await?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(Answer { response, dial });
+        }
+        let (headers, url) = (response.headers().clone(), response.url().clone());
+        let body = response.text().await.unwrap_or_default();
+        let refusal = Refusal::new(status, &body).with_headers(&headers);
+        Err(ServiceError::Refused(refusal.with_path(url.path())))
+    }
+
+    /// Sends to the first host that takes a connection; tells which one it was.
+    async fn execute(&self, request: RequestBuilder) -> Result<(Response, String), ServiceError> {
+        let failed = |error: reqwest::Error| self.failure(self.hosts.used(), &error);
+        let mut request = request.build().map_err(failed)?;
+        let mut others = self.hosts.all.len() - 1;
+        loop {
+            let host = host_of(request.url());
+            // A streamed body cannot be sent again.
+            let again = request.try_clone().filter(|_| others > 0);
+            match (self.http.execute(request).await, again) {
+                (Err(error), Some(again)) if error.is_connect() => {
+                    self.hosts.pass_over(&host);
+                    others -= 1;
+                    request = again;
+                    // It is the address of a node.
+                    let _ = request.url_mut().set_host(Some(self.hosts.used()));
+                }
+                (sent, _) => {
+                    let response = sent.map_err(|error| {
+                        if error.is_connect() {
+                            // The next request goes to another one.
+                            self.hosts.pass_over(&host);
+                        }
+                        self.failure(&host, &error)
+                    })?;
+                    return Ok((response, host));
+                }
+            }
+        }
+    }
+}
+
+/// An HTTPS client for these hosts, with the environment's proxy. Without `tls` it trusts the system's CAs.
+///
+/// # Errors
+/// The system's TLS or proxy settings are unusable.
+pub(crate) fn http_client(
+    tls: Option<rustls::ClientConfig>,
+    hosts: &[String],
+) -> Result<reqwest::Client, ServiceError> {
+    // WebSockets need HTTP/1.1.
+    let mut builder = reqwest::Client::builder()
+        .http1_only()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .user_agent(concat!("roost/", env!("CARGO_PKG_VERSION")));
+    if let Some(mut tls) = tls {
+        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+        builder = builder.tls_backend_preconfigured(tls);
+    }
+    if hosts.iter().all(|host| is_loopback(host)) {
+        builder = builder.no_proxy();
+    }
+    let unusable = |error: reqwest::Error| ServiceError::Client(failure::root_cause(&error));
+    builder.build().map_err(unusable)
+}
+
+/// As [`Target`] has it.
+fn host_of(url: &Url) -> String {
+    let host = url.host_str().unwrap_or_default();
+    match url.port() {
+        Some(port) => format!("{host}:{port}"),
+        None => host.to_owned(),
+    }
+}
+
+impl Answer {
+    /// The response, for a body of any length.
+    pub(super) fn into_response(self) -> Response {
+        self.response
+    }
+
+    /// A header of the answer.
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        self.response.headers().get(name)?.to_str().ok()
+    }
+
+    /// The document in the answer.
+    ///
+    /// # Errors
+    /// It is not what was expected.
+    pub(crate) async fn json<T: DeserializeOwned>(self) -> Result<T, ServiceError> {
+        let broken = |reason: String| ServiceError::Answer {
+            address: self.dial.clone(),
+            reason,
+        };
+        let body = self
+            .response
+            .bytes()
+            .await
+            .map_err(|error| broken(error.to_string()))?;
+        serde_json::from_slice(&body).map_err(|error| broken(error.to_string()))
+    }
+}
+
+/// Whether a host, as [`Target`] has it, is this machine. No proxy is asked for the way there, as Go programs and
+/// browsers have it: it would look for the hub on its own machine.
+fn is_loopback(host: &str) -> bool {
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+        _ => host,
+    };
+    let name = name.trim_matches(['[', ']']);
+    match name.parse::<IpAddr>() {
+        Ok(address) => address.is_loopback(),
+        Err(_) => name.eq_ignore_ascii_case("localhost"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_proxy_leads_to_this_machine() {
+        for host in ["127.0.0.1", "127.9.0.1:8443", "localhost:443", "[::1]:443"] {
+            assert!(is_loopback(host), "{host}");
+        }
+        for host in ["hub.example", "10.0.0.1:443", "localhost.example"] {
+            assert!(!is_loopback(host), "{host}");
+        }
+    }
+}

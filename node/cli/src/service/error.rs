@@ -1,0 +1,320 @@
+//! Why a call to a hub failed, in words that say what to do.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use reqwest::StatusCode;
+use reqwest::header::{DATE, HeaderMap};
+use roost::clock;
+use roost::daemon::owner_socket::NoSuchKey;
+use roost::files::FileError;
+use roost::output::one_line;
+use roost_model::{ErrorCode, HubName, InvalidConnectionString, InvalidHubName};
+use serde::Deserialize;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc2822;
+
+use super::failure::{self, Failure, Proxy};
+
+/// A clock that is less slow than this does no harm.
+const MAX_CLOCK_LAG: Duration = Duration::from_secs(300);
+
+/// The text with which nodes of every release refuse a path that they do not have.
+const NO_SUCH_PATH: &str = "there is nothing at this path";
+
+/// Why a command could not talk to the hub, or what the hub refused.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ServiceError {
+    #[error(
+        "there is no connection string: give --connection-string, set ROOST_CONNECTION_STRING, or start a development cluster with `roost dev` (looked for {})",
+        .0.display()
+    )]
+    NoTarget(PathBuf),
+    #[error("{0}")]
+    Manifest(String),
+    #[error("no node of the development cluster in {} answers; start it with `roost dev`", .0.display())]
+    NoNodeRuns(PathBuf),
+    #[error(transparent)]
+    NoSuchKey(#[from] NoSuchKey),
+    #[error(
+        "--hub names {hub}, but the connection string is for {host}: give one of {hub}, or leave --hub out"
+    )]
+    OtherHub { hub: HubName, host: HubName },
+    #[error("this command is about the whole cluster and takes no --hub")]
+    WholeCluster,
+    #[error("the connection string is not valid")]
+    ConnectionString(#[from] InvalidConnectionString),
+    #[error("--via")]
+    Via(#[from] InvalidHubName),
+    #[error(
+        "this connection string belongs to a device; a shared access policy's is needed (…;SharedAccessKeyName=…)"
+    )]
+    NotAPolicy,
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error("cannot set up the HTTPS client: {0}")]
+    Client(String),
+    #[error("cannot reach {address}: {reason}; is the hub running?")]
+    Unreachable { address: String, reason: String },
+    #[error("there is no host {address}: {reason}; check the name")]
+    UnknownHost { address: String, reason: String },
+    #[error(
+        "{}, the proxy in {}, does not lead to {address}: {reason}; change the variable, or name the host in NO_PROXY",
+        proxy.address, proxy.variable
+    )]
+    Proxy {
+        proxy: Proxy,
+        address: String,
+        reason: String,
+    },
+    #[error("{address} {failure}")]
+    Tls { address: String, failure: Failure },
+    #[error("{address} ended the connection without an answer; is this the hub's HTTPS port?")]
+    HungUp { address: String },
+    #[error("{address} did not answer in time")]
+    TimedOut { address: String },
+    #[error("{0}")]
+    Refused(Refusal),
+    #[error("the answer of {address} cannot be understood: {reason}")]
+    Answer { address: String, reason: String },
+}
+
+/// An answer that says no.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(crate) status: StatusCode,
+    /// Name of the service's error code, such as `DeviceNotFound`.
+    pub(crate) code: Option<String>,
+    text: String,
+    /// How far this machine's clock is behind the hub's, when that is much.
+    slow: Option<Duration>,
+}
+
+impl Refusal {
+    /// Reads the service's error body; anything else is quoted as it is.
+    pub(super) fn new(status: StatusCode, body: &str) -> Self {
+        #[derive(Deserialize)]
+        struct Body {
+            #[serde(rename = "Message")]
+            message: String,
+        }
+        let Ok(Body { message }) = serde_json::from_str(body) else {
+            let text = body.trim().chars().take(200).collect();
+            return Self {
+                status,
+                code: None,
+                text,
+                slow: None,
+            };
+        };
+        match message
+            .strip_prefix("ErrorCode:")
+            .and_then(|rest| rest.split_once(';'))
+        {
+            Some((code, text)) => Self {
+                status,
+                code: Some(code.to_owned()),
+                text: text.trim().to_owned(),
+                slow: None,
+            },
+            None => Self {
+                status,
+                code: None,
+                text: message,
+                slow: None,
+            },
+        }
+    }
+
+    fn is(&self, code: ErrorCode) -> bool {
+        self.code.as_deref() == Some(code.name())
+    }
+
+    /// With the path that was asked for. A node that lacks one of the paths of administration or streams is older than the command.
+    pub(super) fn with_path(mut self, path: &str) -> Self {
+        if self.status == StatusCode::NOT_FOUND
+            && self.text == NO_SUCH_PATH
+            && (path.starts_with("/admin/") || path.contains("/streams/"))
+        {
+            let release = match path {
+                "/admin/cluster/upgrade" => "release 0.1",
+                _ => "an earlier release",
+            };
+            self.text = format!(
+                "this node runs {release}, which does not have this command; install the new package and restart \
+                 the node. If that was done, /etc/systemd/system/roost.service may still start \
+                 /usr/local/bin/roost: see docs/operations/upgrades.md"
+            );
+        }
+        self
+    }
+
+    /// With the headers of the answer, which tell the hub's time.
+    pub(super) fn with_headers(mut self, headers: &HeaderMap) -> Self {
+        let date = headers.get(DATE).and_then(|date| date.to_str().ok());
+        let date = date.and_then(|date| OffsetDateTime::parse(date, &Rfc2822).ok());
+        let theirs = date.and_then(|date| u64::try_from(date.unix_timestamp()).ok());
+        let own = clock::after(Duration::ZERO).as_secs();
+        let behind = theirs.map(|theirs| Duration::from_secs(theirs.saturating_sub(own)));
+        self.slow = behind.filter(|behind| *behind >= MAX_CLOCK_LAG);
+        self
+    }
+}
+
+/// In whole minutes: `2h 5m`.
+fn minutes(duration: Duration) -> String {
+    let whole = Duration::from_secs(duration.as_secs() / 60 * 60);
+    humantime_serde::re::humantime::format_duration(whole).to_string()
+}
+
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let status = self.status.as_u16();
+        match &self.code {
+            Some(code) => write!(f, "the hub refused: {code} ({status})")?,
+            None => write!(f, "the hub refused with status {status}")?,
+        }
+        if !self.text.is_empty() {
+            write!(f, ": {}", one_line(&self.text))?;
+        }
+        match (status, self.slow) {
+            (401, _) if self.is(ErrorCode::IotHubNotFound) => {
+                f.write_str("; check the connection string's HostName")
+            }
+            // These refusals name their remedy.
+            (401, None) if self.text.contains("cluster key") => Ok(()),
+            (401, Some(slow)) => write!(
+                f,
+                "; this machine's clock is {} behind the hub's: correct it",
+                minutes(slow)
+            ),
+            (401, None) => {
+                f.write_str("; check the connection string's key and the permissions of its policy")
+            }
+            (429 | 503, _) => f.write_str("; try again in a moment"),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl ServiceError {
+    /// Sorts a failed request into what the user can do about it; `ca` is the file of trusted certificates.
+    pub(super) fn transport(address: &str, ca: Option<&Path>, error: &reqwest::Error) -> Self {
+        let address = address.to_owned();
+        let reason = failure::root_cause(error);
+        if let Some(proxy) = failure::of_proxy(error) {
+            Self::Proxy {
+                proxy,
+                address,
+                reason,
+            }
+        } else if error.is_timeout() {
+            Self::TimedOut { address }
+        } else if let Some(failure) = failure::of_tls(error, ca) {
+            Self::Tls { address, failure }
+        } else if failure::is_of_name(error) {
+            Self::UnknownHost { address, reason }
+        } else if failure::is_hang_up(&reason) {
+            Self::HungUp { address }
+        } else if error.is_decode() || error.is_body() {
+            Self::Answer { address, reason }
+        } else {
+            Self::Unreachable { address, reason }
+        }
+    }
+
+    /// The reason that the hub gives in the last event of a stream: an error body, whose code starts
+    /// with the HTTP status.
+    pub(crate) fn from_event(body: &str) -> Self {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Code {
+            error_code: u32,
+        }
+        let status = serde_json::from_str::<Code>(body)
+            .ok()
+            .and_then(|code| StatusCode::from_u16(u16::try_from(code.error_code / 1000).ok()?).ok())
+            .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        Self::Refused(Refusal::new(status, body))
+    }
+
+    /// Whether another try may succeed without anything being changed.
+    pub(crate) fn is_transient(&self) -> bool {
+        match self {
+            Self::Unreachable { .. }
+            | Self::HungUp { .. }
+            | Self::TimedOut { .. }
+            | Self::Answer { .. } => true,
+            Self::Refused(refusal) => {
+                refusal.status.is_server_error() || refusal.status.as_u16() == 429
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the hub has refused with this code.
+    pub(crate) fn is(&self, code: ErrorCode) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.is(code))
+    }
+
+    /// Whether the key is valid but lacks the rights, which waiting does not change.
+    pub(crate) fn lacks_rights(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.is(ErrorCode::IotHubUnauthorizedAccess))
+    }
+
+    /// Whether the hub says that there is no such thing.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::NOT_FOUND)
+    }
+
+    /// Whether the hub says that the identity exists already.
+    pub(crate) fn is_conflict(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::CONFLICT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_code_and_the_text_of_a_refusal_are_told() {
+        let body = r#"{"Message":"ErrorCode:DeviceNotFound;dev1","ExceptionMessage":"Tracking ID:x","errorCode":404001}"#;
+        let refusal = Refusal::new(StatusCode::NOT_FOUND, body);
+        assert_eq!(
+            refusal.to_string(),
+            "the hub refused: DeviceNotFound (404): dev1"
+        );
+    }
+
+    #[test]
+    fn a_slow_clock_is_told_instead_of_a_wrong_key() {
+        let mut headers = HeaderMap::new();
+        let refused = Refusal::new(StatusCode::UNAUTHORIZED, "").with_headers(&headers);
+        assert!(refused.to_string().contains("key"), "{refused}");
+        let later = clock::after(Duration::from_secs(2 * 3600 + 30)).as_secs();
+        let later = OffsetDateTime::from_unix_timestamp(i64::try_from(later).unwrap()).unwrap();
+        let date = later.format(&Rfc2822).unwrap().replace("+0000", "GMT");
+        headers.insert(DATE, date.parse().unwrap());
+        let refused = Refusal::new(StatusCode::UNAUTHORIZED, "").with_headers(&headers);
+        let told = refused.to_string();
+        assert!(
+            told.contains("clock is 2h behind the hub's") && !told.contains("key"),
+            "{told}"
+        );
+    }
+
+    #[test]
+    fn an_answer_of_something_else_is_quoted() {
+        let refusal = Refusal::new(StatusCode::BAD_GATEWAY, "<html>no</html>\n");
+        assert_eq!(
+            refusal.to_string(),
+            "the hub refused with status 502: <html>no</html>"
+        );
+        let refusal = Refusal::new(StatusCode::UNAUTHORIZED, "");
+        assert!(
+            refusal.to_string().contains("connection string"),
+            "{refusal}"
+        );
+    }
+}

@@ -1,0 +1,66 @@
+//! The hubs of a cluster, as its admin routes list them.
+
+use anyhow::Context;
+use roost::output::Table;
+use roost_admin::HubStatus;
+use roost_model::HubName;
+
+use super::client::ServiceClient;
+
+impl ServiceClient {
+    /// The hub with this name or alias.
+    ///
+    /// # Errors
+    /// There is none, or the cluster cannot be asked.
+    pub(crate) async fn hub_status(&self, name: &HubName) -> anyhow::Result<HubStatus> {
+        let hubs: Vec<HubStatus> = self.get(&["admin", "hubs"], &[]).await?.json().await?;
+        let hub = hubs.into_iter().find(|hub| hub.answers_to(name));
+        hub.with_context(|| {
+            format!("the cluster has no hub {name}; `roost hub list` shows its hubs")
+        })
+    }
+}
+
+/// A table with a line for each hub.
+pub(crate) fn hub_table(hubs: &[HubStatus]) -> Table {
+    let mut table = Table::new([
+        "hub",
+        "state",
+        "partitions",
+        "replicas",
+        "nodes",
+        "aliases",
+        "addresses",
+    ]);
+    for hub in hubs {
+        let state = match hub.partitions.saturating_sub(hub.led) {
+            0 if hub.moving.is_some() => "serves, moving".to_owned(),
+            0 => "serves".to_owned(),
+            leaderless => format!("{leaderless} without leader"),
+        };
+        let nodes: Vec<String> = hub.nodes.iter().map(ToString::to_string).collect();
+        let is_address = |alias: &str| {
+            alias
+                .parse()
+                .is_ok_and(|ip| hub.addresses.contains_key(&ip))
+        };
+        let aliases = hub
+            .aliases
+            .iter()
+            .filter(|alias| **alias != hub.name && !is_address(alias));
+        let addresses = hub
+            .addresses
+            .iter()
+            .map(|(ip, node)| format!("{ip}@{node}"));
+        table.row([
+            hub.name.clone(),
+            state,
+            hub.partitions.to_string(),
+            nodes.len().min(hub.replication.into()).to_string(),
+            nodes.join(" "),
+            aliases.cloned().collect::<Vec<_>>().join(", "),
+            addresses.collect::<Vec<_>>().join(", "),
+        ]);
+    }
+    table
+}

@@ -1,0 +1,333 @@
+//! The target of a command: hosts, connection string and trusted certificates.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use clap::builder::{OsStringValueParser, TypedValueParser as _};
+use roost::daemon::owner_socket::KeyRequest;
+use roost::files;
+use roost_model::text::tidy;
+use roost_model::{ConnectionString, ConnectionSubject, HubName};
+
+use super::ServiceError;
+use crate::dev::{DEFAULT_DATA, Manifest};
+
+/// Options of every command that talks to a hub.
+#[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "Hub")]
+pub(crate) struct TargetArgs {
+    /// Connection string of a shared access policy, or a file with it; `-` is standard input
+    #[arg(
+        long,
+        value_name = "STRING",
+        env = "ROOST_CONNECTION_STRING",
+        hide_env_values = true
+    )]
+    pub(crate) connection_string: Option<String>,
+
+    /// File of the CA to trust, or of the server's own certificate [default: the development cluster's, else
+    /// the system's]
+    #[arg(long, value_name = "FILE", env = "ROOST_CA", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    pub(crate) ca: Option<PathBuf>,
+
+    /// Folder of a development cluster, whose owner's connection string is used when none is given
+    #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA, value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    pub(crate) data: PathBuf,
+
+    /// One of several hubs: of a development cluster, or in `cluster status` and `cluster verify`
+    #[arg(long, value_name = "NAME")]
+    pub(crate) hub: Option<HubName>,
+
+    /// Talk to this node instead of the connection string's host
+    #[arg(long, value_name = "HOST[:PORT]")]
+    pub(crate) via: Option<String>,
+}
+
+/// A hub to talk to.
+#[derive(Debug, Clone)]
+pub(crate) struct Target {
+    pub(crate) connection_string: ConnectionString,
+    pub(crate) ca: Option<PathBuf>,
+    /// Where it can be reached, as `host[:port]`: at the first one that answers. The nodes of a development
+    /// cluster, unless one was chosen.
+    pub(crate) hosts: Vec<String>,
+    /// Whether it belongs to the cluster of `roost dev`.
+    pub(crate) is_development: bool,
+}
+
+/// The subject of a command, which decides on the key that is taken from a development cluster.
+#[derive(Debug, Clone, Copy)]
+enum Scope<'a> {
+    /// The hub of this name, or the first one.
+    Hub(Option<&'a HubName>),
+    Cluster,
+}
+
+impl TargetArgs {
+    /// Finds the hub.
+    ///
+    /// # Errors
+    /// No connection string is given or found, or it is malformed.
+    pub(crate) fn resolve(&self) -> Result<Target, ServiceError> {
+        let target = self.resolve_in(Scope::Hub(self.hub.as_ref()))?;
+        let host = &target.connection_string.host;
+        match &self.hub {
+            Some(hub) if hub != host => Err(ServiceError::OtherHub {
+                hub: hub.clone(),
+                host: host.clone(),
+            }),
+            _ => Ok(target),
+        }
+    }
+
+    /// Finds the cluster, for a command that needs the cluster key once there is one.
+    ///
+    /// # Errors
+    /// As for [`TargetArgs::resolve`]; `--hub` is given, and the command has not taken it out.
+    pub(crate) fn resolve_cluster(&self) -> Result<Target, ServiceError> {
+        match self.hub {
+            Some(_) => Err(ServiceError::WholeCluster),
+            None => self.resolve_in(Scope::Cluster),
+        }
+    }
+
+    fn resolve_in(&self, scope: Scope<'_>) -> Result<Target, ServiceError> {
+        let given = self
+            .connection_string
+            .as_deref()
+            .filter(|text| !tidy(text).is_empty());
+        let given = given.map(files::secret).transpose()?;
+        let given = given.as_deref();
+        let data = given_path(&self.data).unwrap_or_else(|| DEFAULT_DATA.into());
+        // A development cluster that cannot be read matters only when it is needed.
+        let manifest = match (Manifest::read(&data), given) {
+            (Ok(manifest), _) => manifest,
+            (Err(_), Some(_)) => None,
+            (Err(problem), None) => return Err(ServiceError::Manifest(problem)),
+        };
+        let connection_string = match (given, &manifest) {
+            (Some(text), _) => ConnectionString::parse(text)?,
+            (None, Some(manifest)) => development_key(manifest, &data, scope)?,
+            (None, None) => return Err(ServiceError::NoTarget(data.join("dev.json"))),
+        };
+        let host = connection_string.host.as_str().to_owned();
+        let manifest = manifest.filter(|manifest| {
+            given.is_none() || is_development(manifest, &data, &connection_string)
+        });
+        Ok(Target {
+            is_development: manifest.is_some(),
+            ca: self
+                .ca
+                .as_deref()
+                .and_then(given_path)
+                .or_else(|| Some(manifest.as_ref()?.ca.clone())),
+            hosts: match (&self.via, manifest) {
+                (Some(via), _) => vec![host_in(via).to_owned()],
+                (None, Some(manifest)) => hosts_of(&manifest, &host),
+                (None, None) => vec![host],
+            },
+            connection_string,
+        })
+    }
+}
+
+/// The connection string with which a development cluster is used when none is given.
+fn development_key(
+    manifest: &Manifest,
+    data: &Path,
+    scope: Scope<'_>,
+) -> Result<ConnectionString, ServiceError> {
+    let first_owner = || Ok(manifest.connection_strings.iothubowner.parse()?);
+    match scope {
+        Scope::Hub(None) => first_owner(),
+        Scope::Hub(hub) => {
+            let request = KeyRequest {
+                hub: hub.cloned(),
+                policy: None,
+            };
+            let answer = manifest.request_key(data, &request);
+            Ok(answer.ok_or_else(|| ServiceError::NoNodeRuns(data.to_owned()))??)
+        }
+        Scope::Cluster => match manifest.request_key(data, &KeyRequest::cluster_key()) {
+            Some(Ok(key)) => Ok(key),
+            Some(Err(_)) | None => first_owner(),
+        },
+    }
+}
+
+/// Whether a connection string is the development cluster's. A hub's name does not prove that, because a real hub
+/// may have the same: the key must match too.
+fn is_development(manifest: &Manifest, data: &Path, given: &ConnectionString) -> bool {
+    let mut addresses = manifest.nodes.iter().map(|node| node.address.to_string());
+    if addresses.any(|address| address == given.host.as_str()) {
+        return true;
+    }
+    let ConnectionSubject::Policy(policy) = &given.subject else {
+        return false;
+    };
+    let request = KeyRequest {
+        hub: Some(given.host.clone()),
+        policy: Some(policy.clone()),
+    };
+    matches!(manifest.request_key(data, &request), Some(Ok(own)) if own == *given)
+}
+
+/// A path without quotes that some programs leave around values in the environment, unless there is one with them.
+/// An empty variable is none.
+fn given_path(path: &Path) -> Option<PathBuf> {
+    let path = match path.to_str().map(tidy) {
+        Some(plain) if !path.exists() => Path::new(plain),
+        _ => path,
+    };
+    Some(path.to_owned()).filter(|path| !path.as_os_str().is_empty())
+}
+
+/// The host in an address as browsers show it.
+fn host_in(text: &str) -> &str {
+    let text = tidy(text);
+    let text = text.strip_prefix("https://").unwrap_or(text);
+    text.trim_end_matches('/')
+}
+
+/// The nodes of a development cluster, the one that was named first.
+fn hosts_of(manifest: &Manifest, named: &str) -> Vec<String> {
+    let mut hosts: Vec<String> = manifest
+        .nodes
+        .iter()
+        .map(|node| node.address.to_string())
+        .collect();
+    hosts.sort_by_key(|host| host != named);
+    if hosts.is_empty() {
+        hosts.push(named.to_owned());
+    }
+    hosts
+}
+
+impl Target {
+    /// The policy in whose name the commands act.
+    ///
+    /// # Errors
+    /// The connection string is a device's.
+    pub(crate) fn policy(&self) -> Result<&str, ServiceError> {
+        match &self.connection_string.subject {
+            ConnectionSubject::Policy(name) => Ok(name),
+            ConnectionSubject::Identity(_) => Err(ServiceError::NotAPolicy),
+        }
+    }
+
+    pub(crate) fn ca(&self) -> Option<&Path> {
+        self.ca.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OWNER: &str = "HostName=127.0.0.1;SharedAccessKeyName=iothubowner;SharedAccessKey=MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+
+    fn arguments(data: &Path) -> TargetArgs {
+        TargetArgs {
+            connection_string: None,
+            ca: None,
+            data: data.to_owned(),
+            hub: None,
+            via: None,
+        }
+    }
+
+    fn write_manifest(folder: &Path) {
+        let node = |id: u8| serde_json::json!({"id": id, "pid": 1, "address": format!("127.0.0.{id}"), "mqtt": 8883, "https": 443, "amqp": null, "metrics": 9600});
+        let manifest = serde_json::json!({
+            "hostname": "127.0.0.1", "ca": folder.join("ca.pem"),
+            "connection_strings": {"iothubowner": OWNER, "service": "", "device": ""},
+            "event_hub": "", "nodes": [node(1), node(2)]
+        });
+        std::fs::write(folder.join("dev.json"), manifest.to_string()).unwrap();
+    }
+
+    #[test]
+    fn a_development_cluster_is_found_in_its_folder() {
+        let folder = tempfile::tempdir().unwrap();
+        write_manifest(folder.path());
+        let quoted = format!("\"{}\"", folder.path().display());
+        let target = arguments(Path::new(&quoted)).resolve().unwrap();
+        assert_eq!(target.policy().unwrap(), "iothubowner");
+        assert_eq!(target.hosts, ["127.0.0.1", "127.0.0.2"]);
+        assert_eq!(target.ca(), Some(folder.path().join("ca.pem").as_path()));
+    }
+
+    #[test]
+    fn a_given_connection_string_wins_and_another_hub_is_not_trusted_by_the_development_authority()
+    {
+        let folder = tempfile::tempdir().unwrap();
+        write_manifest(folder.path());
+        let mut args = arguments(folder.path());
+        args.connection_string = Some(OWNER.replace("127.0.0.1", "hub.example.com"));
+        args.ca = Some(PathBuf::new());
+        let target = args.resolve().unwrap();
+        assert_eq!(target.hosts, ["hub.example.com"]);
+        assert_eq!(target.ca(), None);
+        args.connection_string = Some(OWNER.replace("127.0.0.1", "127.0.0.2"));
+        let target = args.resolve().unwrap();
+        assert_eq!(target.hosts, ["127.0.0.2", "127.0.0.1"]);
+        for via in ["127.0.0.1:8443", "https://127.0.0.1:8443/"] {
+            args.via = Some(via.to_owned());
+            let target = args.resolve().unwrap();
+            assert_eq!(target.hosts, ["127.0.0.1:8443"]);
+            assert!(target.ca().is_some());
+        }
+    }
+
+    #[test]
+    fn a_named_hub_is_never_replaced_by_another() {
+        let folder = tempfile::tempdir().unwrap();
+        write_manifest(folder.path());
+        let mut args = arguments(folder.path());
+        args.hub = Some("b.local".parse().unwrap());
+        assert!(matches!(args.resolve(), Err(ServiceError::NoNodeRuns(_))));
+        args.connection_string = Some(OWNER.to_owned());
+        assert!(matches!(args.resolve(), Err(ServiceError::OtherHub { .. })));
+        assert!(matches!(
+            args.resolve_cluster(),
+            Err(ServiceError::WholeCluster)
+        ));
+    }
+
+    #[test]
+    fn a_connection_string_may_stand_in_a_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("owner");
+        std::fs::write(
+            &file,
+            format!("{}\n", OWNER.replace("127.0.0.1", "hub.example")),
+        )
+        .unwrap();
+        let mut args = arguments(folder.path());
+        args.connection_string = Some(file.to_str().unwrap().to_owned());
+        assert_eq!(args.resolve().unwrap().hosts, ["hub.example"]);
+        // An empty one is not the same as none.
+        std::fs::write(&file, "").unwrap();
+        write_manifest(folder.path());
+        let refused = args.resolve().unwrap_err();
+        assert!(
+            matches!(refused, ServiceError::ConnectionString(_)),
+            "{refused}"
+        );
+    }
+
+    #[test]
+    fn what_is_missing_is_said_with_a_way_out() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut args = arguments(folder.path());
+        let error = args.resolve().unwrap_err().to_string();
+        assert!(
+            error.contains("roost dev") && error.contains("dev.json"),
+            "{error}"
+        );
+        args.connection_string =
+            Some(OWNER.replace("SharedAccessKeyName=iothubowner", "DeviceId=d"));
+        let error = args.resolve().unwrap().policy().unwrap_err().to_string();
+        assert!(error.contains("belongs to a device"), "{error}");
+    }
+}

@@ -1,0 +1,241 @@
+//! One simulated device: connects, sends at its rate, and starts over when its connection breaks.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost::clock;
+use roost_model::{DeviceId, Identity, SymmetricKey};
+use roost_mqtt::azure;
+use roost_mqtt::client::{Ack, Client, ClientError, ConnectError, ConnectOptions, QoS, Tls};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep};
+
+use super::{Place, Shared, SimulationError, message};
+
+/// As the SDKs do: a token for an hour, a new one with each connection.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+
+const FIRST_RETRY: Duration = Duration::from_millis(100);
+const LAST_RETRY: Duration = Duration::from_secs(5);
+
+/// A device and its connection's settings.
+#[derive(Debug)]
+pub(super) struct SimulatedDevice {
+    shared: Arc<Shared>,
+    identity: Identity,
+    key: SymmetricKey,
+    /// The place of the listener that it uses.
+    place: usize,
+    topic: String,
+    /// Sent and not acknowledged yet, in order.
+    pending: VecDeque<Pending>,
+    next_number: u64,
+}
+
+#[derive(Debug)]
+struct Pending {
+    due: Instant,
+    body: Vec<u8>,
+    ack: Ack,
+}
+
+/// Why a connection is no longer used.
+#[derive(Debug, PartialEq, Eq)]
+enum End {
+    Finished,
+    Lost,
+}
+
+impl SimulatedDevice {
+    pub(super) fn new(shared: Arc<Shared>, id: DeviceId, key: SymmetricKey, place: usize) -> Self {
+        let identity = Identity::device(id);
+        let content = [("$.ct", "application/json"), ("$.ce", "utf-8")];
+        Self {
+            place,
+            topic: azure::telemetry_topic(&identity, &content),
+            shared,
+            identity,
+            key,
+            pending: VecDeque::new(),
+            next_number: 1,
+        }
+    }
+
+    fn place(&self) -> &Place {
+        &self.shared.places[self.place % self.shared.places.len()]
+    }
+
+    /// Sends until told to stop and everything is acknowledged.
+    pub(super) async fn run(mut self) -> Result<(), SimulationError> {
+        let mut schedule = self.schedule();
+        loop {
+            let Some(client) = self.connect().await? else {
+                return Ok(());
+            };
+            self.shared.stats.device_connected();
+            let end = self.send_over(&client, schedule.as_mut()).await;
+            self.shared.stats.device_disconnected();
+            match end? {
+                End::Finished => {
+                    client.disconnect().await;
+                    return Ok(());
+                }
+                End::Lost => self.shared.stats.connection_lost(),
+            }
+        }
+    }
+
+    /// When messages are due; none when the next follows at once. Devices start at different
+    /// moments of their first interval.
+    fn schedule(&self) -> Option<Interval> {
+        let period = Duration::from_secs_f64(1.0 / self.shared.plan.rate?);
+        let start = Instant::now() + period.mul_f64(rand::random::<f64>());
+        let mut schedule = interval_at(start, period);
+        schedule.set_missed_tick_behavior(MissedTickBehavior::Burst);
+        Some(schedule)
+    }
+
+    /// A connection, however many attempts it takes; none when the simulation has ended and no message
+    /// waits for its acknowledgement.
+    async fn connect(&mut self) -> Result<Option<Client>, SimulationError> {
+        let mut retry = FIRST_RETRY;
+        let is_done = self.pending.is_empty();
+        loop {
+            let attempt = async {
+                let _turn = self.shared.connecting.acquire().await;
+                Client::connect(self.options()).await
+            };
+            let connected = tokio::select! {
+                connected = attempt => connected,
+                () = self.shared.stop.cancelled(), if is_done => return Ok(None),
+            };
+            match connected {
+                Ok(client) => return Ok(Some(client)),
+                // Bad credentials and a certificate that is not trusted don't mend themselves.
+                Err(source) if is_final(&source) => {
+                    return Err(SimulationError::Connect {
+                        device: self.identity.device.clone(),
+                        address: self.place().address.clone(),
+                        source,
+                    });
+                }
+                Err(error) => {
+                    tracing::debug!(device = %self.identity, %error, "no connection");
+                    self.place += 1;
+                }
+            }
+            tokio::select! {
+                () = sleep(retry) => {}
+                () = self.shared.stop.cancelled(), if is_done => return Ok(None),
+            }
+            retry = LAST_RETRY.min(retry * 2);
+        }
+    }
+
+    fn options(&self) -> ConnectOptions {
+        let host = self.shared.host.as_str();
+        let expires = clock::after(TOKEN_LIFETIME);
+        let place = self.place();
+        let mut options = ConnectOptions::new(&place.address, self.identity.to_string());
+        options.tls = Some(Tls {
+            config: Arc::clone(&self.shared.tls),
+            server_name: place.name.clone(),
+        });
+        options.username = Some(azure::username(host, &self.identity));
+        options.password = Some(azure::password(host, &self.identity, &self.key, expires));
+        options.clean_session = false;
+        options.window = self.shared.plan.window;
+        options
+    }
+
+    async fn send_over(
+        &mut self,
+        client: &Client,
+        mut schedule: Option<&mut Interval>,
+    ) -> Result<End, SimulationError> {
+        for pending in &mut self.pending {
+            match client
+                .publish(&self.topic, &pending.body, QoS::AtLeastOnce)
+                .await
+            {
+                Ok(ack) => pending.ack = ack,
+                Err(error) => return lost(&self.identity, error),
+            }
+            self.shared.stats.message_resent();
+        }
+        let shared = Arc::clone(&self.shared);
+        while !shared.stop.is_cancelled() {
+            let has_room = self.pending.len() < shared.plan.window;
+            tokio::select! {
+                biased;
+                ended = next_ack(&mut self.pending, &shared) => if let Err(error) = ended {
+                    return lost(&self.identity, error);
+                },
+                due = next_due(schedule.as_deref_mut()), if has_room => {
+                    if let Err(error) = self.send(client, due).await {
+                        return lost(&self.identity, error);
+                    }
+                }
+                () = shared.stop.cancelled() => {}
+            }
+        }
+        while !self.pending.is_empty() {
+            if let Err(error) = next_ack(&mut self.pending, &shared).await {
+                return lost(&self.identity, error);
+            }
+        }
+        Ok(End::Finished)
+    }
+
+    async fn send(&mut self, client: &Client, due: Instant) -> Result<(), ClientError> {
+        let body = message::body(
+            &self.identity.device,
+            self.next_number,
+            self.shared.plan.size,
+        );
+        let ack = client.publish(&self.topic, &body, QoS::AtLeastOnce).await?;
+        self.shared.stats.message_sent();
+        self.next_number += 1;
+        self.pending.push_back(Pending { due, body, ack });
+        Ok(())
+    }
+}
+
+/// Resolves when the oldest message is acknowledged; never while there is none. May be dropped.
+async fn next_ack(pending: &mut VecDeque<Pending>, shared: &Shared) -> Result<(), ClientError> {
+    let Some(oldest) = pending.front_mut() else {
+        return std::future::pending().await;
+    };
+    (&mut oldest.ack).await?;
+    shared.stats.message_acknowledged(oldest.due.elapsed());
+    pending.pop_front();
+    Ok(())
+}
+
+/// Resolves when the next message is due, with that moment.
+async fn next_due(schedule: Option<&mut Interval>) -> Instant {
+    match schedule {
+        Some(schedule) => schedule.tick().await,
+        None => Instant::now(),
+    }
+}
+
+/// A message that cannot be written is a fault; a connection that ends is life.
+fn lost(identity: &Identity, error: ClientError) -> Result<End, SimulationError> {
+    match error {
+        ClientError::Ended(_) => Ok(End::Lost),
+        source @ ClientError::Encode(_) => Err(SimulationError::Send {
+            device: identity.device.clone(),
+            source,
+        }),
+    }
+}
+
+fn is_final(error: &ConnectError) -> bool {
+    match error {
+        ConnectError::Refused(code) => *code != 3,
+        ConnectError::Io(error) => error.kind() == std::io::ErrorKind::InvalidData,
+        ConnectError::Encode(_) => true,
+        ConnectError::Timeout(_) | ConnectError::Closed | ConnectError::Decode(_) => false,
+    }
+}

@@ -1,0 +1,144 @@
+//! Many errors in a few lines: how often each cause came up, and where first.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use roost::output::one_line;
+use serde_json::{Map, Value};
+
+/// Causes that are told apart.
+const MOST_CAUSES: usize = 100;
+/// Causes that are shown, the most frequent first...
+const SHOWN: usize = 5;
+/// ...and lines of each.
+const SHOWN_LINES: usize = 3;
+
+/// Errors by their causes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Causes {
+    /// By what they have in common.
+    all: BTreeMap<String, Cause>,
+    /// Errors of still other causes.
+    others: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Cause {
+    count: u64,
+    /// The first ones.
+    lines: Vec<u64>,
+    /// The message of the first failure.
+    told: String,
+}
+
+impl Causes {
+    /// Counts the error of a line, as the hub tells it.
+    pub(super) fn add(&mut self, line: u64, error: &Map<String, Value>) {
+        let text = |member| {
+            error
+                .get(member)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+        };
+        let told = format!("{}: {}", text("errorCode"), text("errorStatus"));
+        let kind = kind(&told, text("deviceId"));
+        if self.all.len() >= MOST_CAUSES && !self.all.contains_key(&kind) {
+            self.others += 1;
+            return;
+        }
+        let cause = self.all.entry(kind).or_default();
+        cause.count += 1;
+        if cause.lines.len() < SHOWN_LINES {
+            cause.lines.push(line);
+        }
+        if cause.told.is_empty() {
+            cause.told = told;
+        }
+    }
+}
+
+/// The text without what differs from line to line: the device, and numbers.
+fn kind(told: &str, device: &str) -> String {
+    let told = match device {
+        "" => told.to_owned(),
+        device => told.replace(device, ""),
+    };
+    told.chars()
+        .filter(|letter| !letter.is_ascii_digit())
+        .collect()
+}
+
+impl fmt::Display for Causes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut causes: Vec<&Cause> = self.all.values().collect();
+        causes.sort_by_key(|cause| (std::cmp::Reverse(cause.count), cause.lines.first()));
+        let rest = causes
+            .iter()
+            .skip(SHOWN)
+            .map(|cause| cause.count)
+            .sum::<u64>()
+            + self.others;
+        for cause in causes.into_iter().take(SHOWN) {
+            let lines: Vec<String> = cause.lines.iter().map(u64::to_string).collect();
+            let noun = if cause.count == 1 { "line" } else { "lines" };
+            let more = if cause.count > lines.len() as u64 {
+                ", …"
+            } else {
+                ""
+            };
+            let (told, lines) = (one_line(&cause.told), lines.join(", "));
+            write!(f, "\n  {} × {told} ({noun} {lines}{more})", cause.count)?;
+        }
+        if rest > 0 {
+            write!(f, "\n  {rest} × others")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn errors_of_one_cause_are_one_line() {
+        let mut causes = Causes::default();
+        let error = |device: &str, status: &str| {
+            let error =
+                json!({"deviceId": device, "errorCode": "ArgumentInvalid", "errorStatus": status});
+            error.as_object().unwrap().clone()
+        };
+        causes.add(1, &error("lamp", "no lamp here"));
+        for line in 2..9 {
+            causes.add(
+                line,
+                &error("", &format!("line {line}, column 2: single quotes")),
+            );
+        }
+        assert_eq!(
+            causes.to_string(),
+            "\n  7 × ArgumentInvalid: line 2, column 2: single quotes (lines 2, 3, 4, …)\
+             \n  1 × ArgumentInvalid: no lamp here (line 1)"
+        );
+        causes.add(9, &error("tree", "no tree here"));
+        assert!(
+            causes
+                .to_string()
+                .contains("2 × ArgumentInvalid: no lamp here (lines 1, 9)")
+        );
+    }
+
+    #[test]
+    fn memory_is_bounded_whatever_the_errors_say() {
+        let mut causes = Causes::default();
+        for line in 0..1000 {
+            let letters = "x".repeat(line as usize);
+            let error = Map::from_iter([("errorStatus".to_owned(), json!(letters))]);
+            causes.add(line, &error);
+        }
+        assert_eq!(causes.all.len(), MOST_CAUSES);
+        assert!(causes.to_string().ends_with("995 × others"), "{causes}");
+    }
+}

@@ -1,0 +1,154 @@
+//! From the hub into a file.
+
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::bail;
+use futures::StreamExt;
+use roost::files::{self, FileError, PartFile, Target};
+use roost::output::Bar;
+use roost::output::JsonLines;
+use serde::Deserialize;
+use tokio::time::timeout;
+
+use crate::service::{ServiceClient, ServiceError};
+
+/// A stream silent for longer than this is dead: the hub waits half a minute for a leader.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Attempts before it is given up.
+const TRIES: u32 = 5;
+/// The delay between two attempts.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const BUFFER_BYTES: usize = 1 << 20;
+/// The header that names what the policy may not see.
+const LEFT_OUT: &str = "roost-left-out";
+
+/// The result of an export.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Exported {
+    /// Devices and modules.
+    pub(crate) lines: u64,
+    /// The data that the hub keeps back from the connection string's policy, such as `twins`.
+    pub(crate) left_out: Option<String>,
+}
+
+/// Why an attempt came to nothing, though another one may do better.
+struct Broken {
+    reason: String,
+    /// Something was written.
+    begun: bool,
+}
+
+/// Writes all devices and modules to `file`, which only its owner can read: it is there when it is complete, and not
+/// before. An export whose connection breaks begins anew, unless part of it has gone through a pipe already.
+///
+/// # Errors
+/// The hub refuses or cannot be reached, or the file cannot be written.
+pub(crate) async fn export(
+    client: &ServiceClient,
+    file: &Path,
+    exclude_keys: bool,
+) -> anyhow::Result<Exported> {
+    let cannot = |error: io::Error| FileError::new("write", file, error);
+    let target = match files::target(file).map_err(cannot)? {
+        Target::File(target) => target,
+        Target::Stream => {
+            let open = || -> io::Result<Out> {
+                // It may be a terminal.
+                Ok(Box::new(JsonLines::new(files::open_stream(file)?)))
+            };
+            return attempts(client, file, open, exclude_keys).await;
+        }
+    };
+    let part = PartFile::of(target);
+    let open = || -> io::Result<Out> { Ok(Box::new(part.create()?)) };
+    let exported = attempts(client, file, open, exclude_keys).await?;
+    part.commit().map_err(cannot)?;
+    Ok(exported)
+}
+
+type Out = Box<dyn Write + Send>;
+
+async fn attempts(
+    client: &ServiceClient,
+    file: &Path,
+    open: impl Fn() -> io::Result<Out>,
+    exclude_keys: bool,
+) -> anyhow::Result<Exported> {
+    let mut last = String::new();
+    for _ in 0..TRIES {
+        match attempt(client, file, &open, exclude_keys).await? {
+            Ok(exported) => return Ok(exported),
+            Err(Broken { reason, begun }) => {
+                if begun && files::target(file).is_ok_and(|target| target == Target::Stream) {
+                    bail!("the export broke off, and what was written is incomplete: {reason}");
+                }
+                last = reason;
+            }
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    bail!("the export broke off {TRIES} times: {last}")
+}
+
+async fn attempt(
+    client: &ServiceClient,
+    file: &Path,
+    open: &impl Fn() -> io::Result<Out>,
+    exclude_keys: bool,
+) -> anyhow::Result<Result<Exported, Broken>> {
+    let broken = |reason: String, begun| Ok(Err(Broken { reason, begun }));
+    let bar = match total(client).await {
+        Ok(total) => Bar::devices(total),
+        Err(error) if error.is_transient() => return broken(error.to_string(), false),
+        Err(error) => return Err(error.into()),
+    };
+    let keys = exclude_keys.to_string();
+    let query = [("excludeKeys", keys.as_str())];
+    let response = match client.download(&["admin", "export"], &query).await {
+        Ok(response) => response,
+        Err(error) if error.is_transient() => return broken(error.to_string(), false),
+        Err(error) => return Err(error.into()),
+    };
+    let left_out = response.headers().get(LEFT_OUT);
+    let left_out = left_out.map(|what| String::from_utf8_lossy(what.as_bytes()).into_owned());
+    let cannot = |error: io::Error| {
+        if error.kind() == io::ErrorKind::BrokenPipe {
+            // The reader has had enough, as `head` has.
+            std::process::exit(0);
+        }
+        FileError::new("write", file, error)
+    };
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, open().map_err(cannot)?);
+    let mut lines = 0;
+    let mut bytes = response.bytes_stream();
+    loop {
+        match timeout(IDLE_TIMEOUT, bytes.next()).await {
+            Ok(Some(Ok(chunk))) => {
+                lines += chunk.iter().filter(|byte| **byte == b'\n').count() as u64;
+                out.write_all(&chunk).map_err(cannot)?;
+                bar.at(lines);
+            }
+            Ok(Some(Err(error))) => {
+                return broken(client.stream_error(&error).to_string(), lines > 0);
+            }
+            Ok(None) => break,
+            Err(_) => return broken("the hub is silent".to_owned(), lines > 0),
+        }
+    }
+    out.flush().map_err(cannot)?;
+    Ok(Ok(Exported { lines, left_out }))
+}
+
+/// How many devices there are; modules come on top.
+async fn total(client: &ServiceClient) -> Result<u64, ServiceError> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Statistics {
+        total_device_count: u64,
+    }
+    let answer = client.get(&["statistics", "devices"], &[]).await?;
+    let statistics = answer.json::<Statistics>().await?;
+    Ok(statistics.total_device_count)
+}

@@ -1,0 +1,250 @@
+//! From a file into the hub.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use futures::StreamExt;
+use reqwest::Body;
+use roost::output::Bar;
+use roost::{files, output};
+use tokio::time::timeout;
+
+use super::causes::Causes;
+use super::feed::Feed;
+use super::journal::Journal;
+use super::report::{Parser, Report};
+use super::source::{End as SourceEnd, Source};
+use crate::service::ServiceClient;
+
+/// The hub tells its progress twice a second; a stream silent for longer than this is dead.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
+/// The delay between two attempts.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Attempts that may come to nothing, one after the other.
+const TRIES: u32 = 30;
+
+/// One file on its way into the hub.
+#[derive(Debug)]
+pub(crate) struct Import {
+    client: ServiceClient,
+    file: PathBuf,
+    feed: Arc<Feed>,
+    /// Bytes of the file that have been read.
+    read: Arc<AtomicU64>,
+    journal: Journal,
+    imported: Imported,
+}
+
+/// The result of an import.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Imported {
+    /// Devices and modules that were looked at.
+    pub(crate) all: u64,
+    /// The lines that failed and are in the file of errors.
+    pub(crate) failed: u64,
+    /// Further ones that failed.
+    pub(crate) unlisted: u64,
+    /// Why they failed.
+    pub(crate) causes: Causes,
+    /// Devices and modules for which the hub made keys, because the file had none.
+    pub(crate) new_keys: u64,
+    /// Whether each stood on a line of its own.
+    pub(crate) one_a_line: bool,
+    /// Parts of the file that are no devices.
+    pub(crate) passed_over: Vec<String>,
+}
+
+/// How one connection ended.
+enum End {
+    Complete,
+    /// Another one may do better.
+    Broken(String),
+}
+
+impl Import {
+    /// # Errors
+    /// The file cannot be read, or the errors of an earlier import are in the way.
+    pub(crate) fn new(
+        client: ServiceClient,
+        file: &Path,
+        errors: &Path,
+        first_line: u64,
+    ) -> anyhow::Result<Self> {
+        Self::of_source(
+            client,
+            Source::open(file, first_line)?,
+            file,
+            errors,
+            first_line,
+        )
+    }
+
+    /// An import of lines that this program has made from `file`.
+    ///
+    /// # Errors
+    /// The errors of an earlier import are in the way.
+    pub(crate) fn of_lines(
+        client: ServiceClient,
+        lines: Vec<u8>,
+        file: &Path,
+        errors: &Path,
+    ) -> anyhow::Result<Self> {
+        let source = Source::new(Box::new(std::io::Cursor::new(lines)), 1);
+        Self::of_source(client, source, file, errors, 1)
+    }
+
+    fn of_source(
+        client: ServiceClient,
+        source: Source,
+        file: &Path,
+        errors: &Path,
+        first_line: u64,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            client,
+            file: file.to_owned(),
+            read: source.progress(),
+            feed: Arc::new(Feed::new(source, first_line)),
+            journal: Journal::new(errors, first_line)?,
+            imported: Imported::default(),
+        })
+    }
+
+    /// Sends the file. A connection that breaks is made again and goes on after the last line that is
+    /// done for good.
+    ///
+    /// # Errors
+    /// The hub refuses, cannot be reached for long, or a file cannot be read or written; Ctrl-C. The text says
+    /// where to go on.
+    pub(crate) async fn run(mut self) -> anyhow::Result<Imported> {
+        let bar = Bar::of_file(&self.file);
+        let sent = tokio::select! {
+            sent = self.send_all(&bar) => sent,
+            _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
+        };
+        let end = sent.map_err(|error| match (self.imported.all, self.feed.line()) {
+            (0, _) => error,
+            (_, line) => {
+                let told = output::reasons(&error);
+                anyhow!("{told}; go on with --first-line {line}")
+            }
+        })?;
+        drop(bar);
+        self.journal.close()?;
+        if let Some(reason) = end.broken {
+            let before = match self.imported.all {
+                0 => String::new(),
+                all => format!("; the lines before it were imported ({all})"),
+            };
+            bail!(
+                "cannot read {}: {reason}{before}",
+                files::shown(&self.file, "input")
+            );
+        }
+        Ok(Imported {
+            one_a_line: end.one_a_line,
+            passed_over: end.passed_over,
+            ..self.imported
+        })
+    }
+
+    async fn send_all(&mut self, bar: &Bar) -> anyhow::Result<SourceEnd> {
+        let mut tries = 0;
+        loop {
+            if let Some(end) = self.feed.ready().await {
+                return Ok(end);
+            }
+            let before = self.imported.all;
+            if let End::Broken(reason) = self.attempt(bar).await? {
+                tries = if self.imported.all > before {
+                    0
+                } else {
+                    tries + 1
+                };
+                if tries >= TRIES {
+                    bail!("the connection broke: {reason}");
+                }
+                self.feed.forget_errors();
+                bar.say(&format!("line {}: {reason}, again", self.feed.line()));
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<End> {
+        let (first, body) = self.feed.body();
+        let first = first.to_string();
+        let (path, query) = (["admin", "import"], [("firstLine", first.as_str())]);
+        let answer = self.client.upload(&path, &query, Body::wrap_stream(body));
+        let response = match answer.await {
+            Ok(response) => response,
+            Err(error) if error.is_transient() => return Ok(End::Broken(error.to_string())),
+            Err(error) => return Err(error.into()),
+        };
+        let mut parser = Parser::default();
+        let mut bytes = response.bytes_stream();
+        loop {
+            match timeout(IDLE_TIMEOUT, bytes.next()).await {
+                Ok(Some(Ok(chunk))) => {
+                    let reports = parser.push(&chunk);
+                    for report in reports.context("the hub's report cannot be understood")? {
+                        if let Some(end) = self.apply_report(report)? {
+                            return Ok(end);
+                        }
+                    }
+                    self.show(bar);
+                }
+                Ok(Some(Err(error))) => {
+                    return Ok(End::Broken(self.client.stream_error(&error).to_string()));
+                }
+                Ok(None) => return Ok(End::Broken("the answer ended early".to_owned())),
+                Err(_) => return Ok(End::Broken("the hub is silent".to_owned())),
+            }
+        }
+    }
+
+    fn apply_report(&mut self, report: Report) -> anyhow::Result<Option<End>> {
+        match report {
+            Report::Progress { line } => self.done(line)?,
+            Report::Error { line, rest } => self.feed.failed(line, rest),
+            Report::Result {
+                line,
+                unlisted_errors,
+                new_keys,
+                complete,
+                reason,
+            } => {
+                self.done(line)?;
+                self.imported.unlisted += unlisted_errors;
+                self.imported.new_keys += new_keys;
+                return Ok(Some(if complete {
+                    End::Complete
+                } else {
+                    End::Broken(reason.unwrap_or_default())
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    fn done(&mut self, line: u64) -> anyhow::Result<()> {
+        for done in self.feed.done(line) {
+            self.imported.all += 1;
+            if let Some(error) = done.error {
+                self.imported.failed += 1;
+                self.imported.causes.add(done.line, &error);
+                self.journal.write(done.line, &error)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn show(&self, bar: &Bar) {
+        bar.at(self.read.load(Ordering::Relaxed));
+        let Imported { all, failed, .. } = self.imported;
+        bar.say(&format!("{all} done, {failed} failed"));
+    }
+}

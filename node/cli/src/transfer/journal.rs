@@ -1,0 +1,128 @@
+//! The errors of an import, each told once however often the import goes on.
+
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use roost::files::{self, FileError, Target};
+use roost::output::json;
+use serde_json::{Map, Value};
+
+/// Writes the errors of lines that are done for good.
+pub(super) struct Journal {
+    path: PathBuf,
+    /// Opened with the first error.
+    out: Option<BufWriter<Box<dyn Write + Send>>>,
+}
+
+impl std::fmt::Debug for Journal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut shown = f.debug_struct("Journal");
+        shown.field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
+impl Journal {
+    /// The journal of an import from line `first` on. A resumed one keeps the errors of the lines before.
+    ///
+    /// # Errors
+    /// The errors of an earlier import cannot be removed.
+    pub(super) fn new(path: &Path, first: u64) -> Result<Self, FileError> {
+        let cannot = |error| FileError::new("write", path, error);
+        if let Target::File(target) = files::target(path).map_err(cannot)?
+            && first == 1
+            && target.exists()
+        {
+            // A link stays, and leads to an empty file.
+            let removed = if target == path {
+                fs::remove_file(path)
+            } else {
+                File::create(&target).map(drop)
+            };
+            removed.map_err(cannot)?;
+        }
+        Ok(Self {
+            path: path.to_owned(),
+            out: None,
+        })
+    }
+
+    /// # Errors
+    /// The file cannot be written.
+    pub(super) fn write(&mut self, line: u64, error: &Map<String, Value>) -> Result<(), FileError> {
+        let mut told = Map::from_iter([("line".to_owned(), Value::from(line))]);
+        told.extend(error.clone());
+        let written = self.out().and_then(|out| writeln!(out, "{}", json(&told)?));
+        written.map_err(|error| FileError::new("write", &self.path, error))
+    }
+
+    fn out(&mut self) -> std::io::Result<&mut BufWriter<Box<dyn Write + Send>>> {
+        match &mut self.out {
+            Some(out) => Ok(out),
+            slot => {
+                let out: Box<dyn Write + Send> = match files::target(&self.path)? {
+                    Target::Stream => files::open_stream(&self.path)?,
+                    Target::File(target) => {
+                        Box::new(File::options().create(true).append(true).open(target)?)
+                    }
+                };
+                Ok(slot.insert(BufWriter::new(out)))
+            }
+        }
+    }
+
+    /// # Errors
+    /// The file cannot be written.
+    pub(super) fn close(mut self) -> Result<(), FileError> {
+        let flushed = self.out.as_mut().map_or(Ok(()), Write::flush);
+        flushed.map_err(|error| FileError::new("write", &self.path, error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn error(code: &str) -> Map<String, Value> {
+        Map::from_iter([("errorCode".to_owned(), json!(code))])
+    }
+
+    #[test]
+    fn an_import_that_goes_on_keeps_the_errors_of_the_lines_before() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("errors");
+        let import = |first: u64, code: &str| {
+            let mut journal = Journal::new(&path, first).unwrap();
+            journal.write(first, &error(code)).unwrap();
+            journal.close().unwrap();
+            fs::read_to_string(&path).unwrap()
+        };
+        assert_eq!(import(1, "first"), "{\"errorCode\":\"first\",\"line\":1}\n");
+        assert_eq!(import(5, "later").lines().count(), 2);
+        assert_eq!(import(1, "from the beginning").lines().count(), 1);
+    }
+
+    #[test]
+    fn without_errors_there_is_no_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("errors");
+        fs::write(&path, "of an earlier import").unwrap();
+        Journal::new(&path, 1).unwrap().close().unwrap();
+        assert!(!path.exists());
+    }
+
+    #[test]
+    fn a_link_to_earlier_errors_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, target) = (folder.path().join("errors"), folder.path().join("target"));
+        fs::write(&target, "of an earlier import").unwrap();
+        std::os::unix::fs::symlink(&target, &path).unwrap();
+        let mut journal = Journal::new(&path, 1).unwrap();
+        journal.write(3, &error("now")).unwrap();
+        journal.close().unwrap();
+        assert!(fs::symlink_metadata(&path).unwrap().is_symlink());
+        assert_eq!(fs::read_to_string(&target).unwrap().lines().count(), 1);
+    }
+}

@@ -1,0 +1,241 @@
+//! Reads devices out of a file, a pipe or standard input, on a thread of its own.
+
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use roost::files::{self, FileError};
+use roost_model::text::{Decoder, Documents, Found, InvalidDocument};
+use tokio::sync::mpsc;
+
+const CHUNK_BYTES: usize = 256 << 10;
+/// Pieces that are read ahead.
+const PIECES: usize = 4;
+
+/// A device of the file, or what should be one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Item {
+    /// Where it begins, counted from 1.
+    pub(super) line: u64,
+    /// JSON on one line.
+    pub(super) document: Result<String, InvalidDocument>,
+}
+
+/// The facts that are known once everything has been read.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct End {
+    /// Why the rest cannot be read.
+    pub(super) broken: Option<String>,
+    /// Whether each device stood on a line of its own.
+    pub(super) one_a_line: bool,
+    /// Parts of the file that are no devices.
+    pub(super) passed_over: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(super) enum Piece {
+    Items(Vec<Item>),
+    End(End),
+}
+
+/// The devices of a file from some line on.
+#[derive(Debug)]
+pub(super) struct Source {
+    pieces: mpsc::Receiver<Piece>,
+    read: Arc<AtomicU64>,
+}
+
+impl Source {
+    /// Begins to read.
+    ///
+    /// # Errors
+    /// The file cannot be opened, or is in an encoding that cannot be told.
+    pub(super) fn open(path: &Path, first_line: u64) -> Result<Self, FileError> {
+        check(path)?;
+        Ok(Self::new(files::open(path)?, first_line))
+    }
+
+    /// Begins to read what is open already.
+    pub(super) fn new(input: Box<dyn Read + Send>, first_line: u64) -> Self {
+        let (send, pieces) = mpsc::channel(PIECES);
+        let read = Arc::<AtomicU64>::default();
+        let reader = Reader {
+            documents: Documents::default(),
+            first_line,
+            send,
+            read: Arc::clone(&read),
+        };
+        tokio::task::spawn_blocking(move || reader.run(input));
+        Self { pieces, read }
+    }
+
+    /// The next devices, or the end. May be dropped and called again.
+    pub(super) async fn next(&mut self) -> Piece {
+        let ended = || {
+            let broken = Some("its reader has stopped".to_owned());
+            Piece::End(End {
+                broken,
+                ..End::default()
+            })
+        };
+        self.pieces.recv().await.unwrap_or_else(ended)
+    }
+
+    /// Counts bytes of the file.
+    pub(super) fn progress(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.read)
+    }
+}
+
+/// Reads a file once for its encoding, so that nothing of one that has to be converted gets into the hub. What
+/// comes through a pipe is read but once.
+fn check(path: &Path) -> Result<(), FileError> {
+    if files::is_standard(path) || !std::fs::metadata(path).is_ok_and(|found| found.is_file()) {
+        return Ok(());
+    }
+    let mut input = files::open(path)?;
+    let (mut decoder, mut text) = (Decoder::default(), String::new());
+    let mut bytes = vec![0; CHUNK_BYTES];
+    loop {
+        let read = input.read(&mut bytes);
+        let read = read.map_err(|error| FileError::new("read", path, error))?;
+        text.clear();
+        let decoded = match bytes.get(..read) {
+            Some(chunk) if read > 0 => decoder.push(chunk, &mut text),
+            _ => {
+                let decoded = decoder.finish(&mut text);
+                return decoded.map_err(|error| FileError::new("read", path, error));
+            }
+        };
+        decoded.map_err(|error| FileError::new("read", path, error))?;
+    }
+}
+
+struct Reader {
+    documents: Documents,
+    first_line: u64,
+    send: mpsc::Sender<Piece>,
+    read: Arc<AtomicU64>,
+}
+
+impl Reader {
+    fn run(mut self, input: impl Read) {
+        let broken = self.read_all(input).err();
+        let end = End {
+            broken,
+            one_a_line: self.documents.one_a_line(),
+            passed_over: self.documents.passed_over().to_vec(),
+        };
+        // The receiver is gone when the import has failed.
+        let _ = self.send.blocking_send(Piece::End(end));
+    }
+
+    /// Gives the reason why it stopped early.
+    fn read_all(&mut self, mut input: impl Read) -> Result<(), String> {
+        let (mut decoder, mut text) = (Decoder::default(), String::new());
+        let mut bytes = vec![0; CHUNK_BYTES];
+        loop {
+            let read = match input.read(&mut bytes) {
+                Ok(read) => read,
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
+                Err(error) => return Err(error.to_string()),
+            };
+            if read == 0 {
+                break;
+            }
+            self.read.fetch_add(read as u64, Ordering::Relaxed);
+            let chunk = bytes.get(..read).unwrap_or_default();
+            let decoded = decoder.push(chunk, &mut text);
+            // The text that was decoded before the fault counts.
+            self.find(&text)?;
+            decoded.map_err(|error| error.to_string())?;
+            text.clear();
+        }
+        let decoded = decoder.finish(&mut text);
+        self.find(&text)?;
+        decoded.map_err(|error| error.to_string())?;
+        self.documents.end();
+        self.find("")
+    }
+
+    fn find(&mut self, text: &str) -> Result<(), String> {
+        self.documents.push(text);
+        let mut items = Vec::new();
+        while let Some(found) = self
+            .documents
+            .next_found()
+            .map_err(|error| error.to_string())?
+        {
+            let item = match found {
+                Found::Document(document) => Item {
+                    line: document.line,
+                    document: Ok(document.text),
+                },
+                Found::Fault(fault) => Item {
+                    line: fault.line,
+                    document: Err(fault),
+                },
+            };
+            if item.line >= self.first_line {
+                items.push(item);
+            }
+        }
+        if items.is_empty() {
+            return Ok(());
+        }
+        let sent = self.send.blocking_send(Piece::Items(items));
+        sent.map_err(|_| "nobody wants more".to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn read(path: &Path, first_line: u64) -> (Vec<u64>, End) {
+        let mut source = Source::open(path, first_line).unwrap();
+        let mut lines = Vec::new();
+        loop {
+            match source.next().await {
+                Piece::Items(items) => lines.extend(items.iter().map(|item| item.line)),
+                Piece::End(end) => return (lines, end),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_file_is_read_from_the_line_that_is_asked_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("devices.txt");
+        std::fs::write(
+            &path,
+            "{\"id\":\"1\"}\r\n{\"id\":\"2\"}\r\n\r\n{\"id\":\"4\"}",
+        )
+        .unwrap();
+        for (first, expected) in [(1, &[1, 2, 4][..]), (2, &[2, 4]), (3, &[4]), (9, &[])] {
+            let (lines, end) = read(&path, first).await;
+            assert_eq!(lines, expected);
+            assert!(end.one_a_line && end.broken.is_none(), "{end:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_file_in_ansi_is_refused_before_anything_is_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("devices.txt");
+        std::fs::write(&path, b"{\"id\":\"1\"}\n{\"id\":\"K\xf6ln\"}\n").unwrap();
+        let refused = Source::open(&path, 1).unwrap_err().to_string();
+        assert!(refused.contains("line 2 is not UTF-8"), "{refused}");
+    }
+
+    #[tokio::test]
+    async fn what_holds_no_devices_is_told_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("devices.txt");
+        std::fs::write(&path, "one\ntwo\nthree\n").unwrap();
+        let (lines, end) = read(&path, 1).await;
+        assert_eq!(lines, [0; 0]);
+        assert!(end.broken.unwrap().contains("line 1 is neither"));
+    }
+}

@@ -1,0 +1,24 @@
+//! Backups: a whole hub as one stream of bytes.
+//!
+//! ```text
+//!  hub ─► fetch ─► Contents ─► output (a thread) ─► frames ─► encryption ─► file, pipe
+//!  file, pipe ─► encryption ─► frames ─► Contents ─► verify, restore, single devices
+//! ```
+//!
+//! [`contents`] has the order of the frames, [`frames`] their layout.
+
+mod contents;
+mod encryption;
+mod file_restore;
+mod frames;
+mod input;
+mod output;
+mod restoring;
+
+pub use contents::{Backup, Contents, Found};
+pub use encryption::{Recipient, generate_key};
+pub use file_restore::FileRestore;
+pub use frames::{Frame, Kind};
+pub use input::{InputArgs, is_backup, read_frames};
+pub use output::Output;
+pub use restoring::adjust;

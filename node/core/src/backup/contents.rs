@@ -1,0 +1,242 @@
+//! The order of the frames of a backup. Writing and reading check it in the same way.
+//!
+//! ```text
+//!  hub ─► rows of each partition ─► files of each ─► events of each ─► hub ─► end
+//! ```
+//!
+//! The second record of the hub is the one that counts: a key that was replaced while the backup ran stays replaced.
+
+use std::fmt;
+
+use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
+use roost_cluster::{HubRecord, HubRecordReader};
+use roost_model::file::{FileContent, FilePiece};
+use roost_model::{CodecError, PartitionId, Timestamp};
+use roost_partition::{BackupCounts, BackupRow, PartitionBackup};
+
+use super::frames::{Frame, Kind};
+
+/// The frames so far.
+#[derive(Debug, Default)]
+pub struct Contents {
+    backup: Option<Backup>,
+    records: HubRecordReader,
+    /// The file whose pieces are coming.
+    file: Option<(PartitionId, FileContent)>,
+    /// Why the last file that no node could give is missing.
+    pub unreadable: Option<String>,
+}
+
+/// A backup without its rows. Shown, it is a summary of some lines.
+#[derive(Debug)]
+pub struct Backup {
+    pub hub: HubRecord,
+    /// Everything that was acknowledged before this is in it.
+    begun: Timestamp,
+    pub partitions: Vec<PartitionBackup>,
+}
+
+/// The effect of a frame.
+#[derive(Debug)]
+pub enum Found {
+    /// The hub's first record, before any rows.
+    Hub(Box<HubRecord>),
+    /// Further rows of a partition.
+    Rows(PartitionId, Vec<BackupRow>),
+    /// Its rows so far do not count; they come again.
+    Discard(PartitionId),
+    /// A piece of one of its files.
+    File(PartitionId, FilePiece),
+}
+
+// === impl Contents ===
+
+impl Contents {
+    pub fn add(&mut self, frame: Frame) -> anyhow::Result<Option<Found>> {
+        let id = frame.partition;
+        let rows = match frame.kind {
+            Kind::End => return Ok(None),
+            Kind::Hub => return self.add_hub(&frame.payload),
+            Kind::Discard => {
+                *self.partition(id)? = PartitionBackup::new(id);
+                return Ok(Some(Found::Discard(id)));
+            }
+            Kind::Files => return self.add_file(id, frame.payload).map(Some),
+            Kind::Rows => self.partition(id)?.read_rows(frame.payload),
+            Kind::Events => self.partition(id)?.read_events(frame.payload),
+        };
+        Ok(Some(Found::Rows(
+            id,
+            rows.with_context(|| format!("partition {id}"))?,
+        )))
+    }
+
+    /// None before the hub's record.
+    pub fn partitions(&self) -> &[PartitionBackup] {
+        self.backup
+            .as_ref()
+            .map_or(&[], |backup| &backup.partitions)
+    }
+
+    pub fn partition(&mut self, id: PartitionId) -> anyhow::Result<&mut PartitionBackup> {
+        let found = self
+            .backup
+            .as_mut()
+            .and_then(|backup| backup.partitions.get_mut(usize::from(id.get())));
+        found.with_context(|| format!("its hub has no partition {id}"))
+    }
+
+    /// Checks the contents after the last frame.
+    pub fn finish(self) -> anyhow::Result<Backup> {
+        let backup = self.backup.context("it holds no hub")?;
+        for (id, partition) in backup.partitions.iter().enumerate() {
+            partition
+                .require_all_rows()
+                .with_context(|| format!("partition {id}"))?;
+        }
+        Ok(backup)
+    }
+
+    fn add_file(&mut self, id: PartitionId, payload: Bytes) -> anyhow::Result<Found> {
+        let piece = FilePiece::decode(payload).context("a piece of a file is malformed")?;
+        let current = self.file.take().filter(|(partition, _)| *partition == id);
+        let files = self.partition(id)?.files_mut();
+        match (&piece, current) {
+            (FilePiece::Begin(content), _) if files.missing().contains(content) => {
+                self.file = Some((id, *content));
+            }
+            (FilePiece::Bytes(_), Some(_)) => self.file = current,
+            (FilePiece::End, Some((_, content))) => files.receive(&content),
+            (FilePiece::Unreadable(reason), Some(_)) => self.unreadable = Some(reason.clone()),
+            _ => bail!("partition {id} has bytes of a file that its rows do not name"),
+        }
+        Ok(Found::File(id, piece))
+    }
+
+    fn add_hub(&mut self, piece: &[u8]) -> anyhow::Result<Option<Found>> {
+        let hub = match self.records.push(piece) {
+            Err(CodecError::UnknownVersion { .. }) => {
+                bail!("its hub is of a later release: use that release")
+            }
+            read => read?,
+        };
+        let Some(hub) = hub else { return Ok(None) };
+        if let Some(backup) = &mut self.backup {
+            ensure!(
+                backup.hub.cluster == hub.cluster,
+                "two clusters have answered under the hub's name"
+            );
+            ensure!(
+                backup.hub.unit.partitions == hub.unit.partitions,
+                "two hubs have answered under one name"
+            );
+            backup.hub = hub;
+            return Ok(None);
+        }
+        self.backup = Some(Backup {
+            begun: hub.at,
+            partitions: (0..hub.unit.partitions)
+                .map(PartitionId)
+                .map(PartitionBackup::new)
+                .collect(),
+            hub: hub.clone(),
+        });
+        Ok(Some(Found::Hub(Box::new(hub))))
+    }
+}
+
+// === impl Backup ===
+
+impl Backup {
+    /// The numbers of files whose bytes it holds, and of those that it lacks.
+    pub fn count_files(&self) -> (u64, u64) {
+        let files = self.partitions.iter().map(PartitionBackup::files);
+        files.fold((0, 0), |(held, lacking), one| {
+            (held + one.received(), lacking + one.missing().len() as u64)
+        })
+    }
+}
+
+impl fmt::Display for Backup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut counts = BackupCounts::default();
+        self.partitions
+            .iter()
+            .for_each(|partition| partition.count(&mut counts));
+        let settings = &self.hub.unit.settings;
+        let policies: Vec<&str> = settings.policies.keys().map(String::as_str).collect();
+        let lines: [(&str, &dyn fmt::Display); 9] = [
+            ("hub", &settings.configuration.name),
+            ("as of", &crate::clock::to_the_second(self.begun)),
+            ("partitions", &self.partitions.len()),
+            ("devices", &counts.devices),
+            ("modules", &counts.modules),
+            ("messages", &counts.messages),
+            ("dead letters", &counts.dead_letters),
+            ("events", &counts.events),
+            ("policies", &policies.join(", ")),
+        ];
+        let line = |f: &mut fmt::Formatter<'_>, label: &str, value: &str| {
+            writeln!(f, "  {label:<14}{}", crate::output::one_line(value))
+        };
+        for (label, value) in lines {
+            line(f, label, &value.to_string())?;
+        }
+        let hub = &self.hub;
+        let files = match self.count_files() {
+            (0, 0) => String::new(),
+            (held, 0) => held.to_string(),
+            (held, lacking) => format!("{held}; {lacking} more are left out"),
+        };
+        let lists = [
+            ("files", files),
+            ("aliases", listed(&settings.configuration.aliases)),
+            ("home", listed(&hub.home)),
+            ("addresses", listed(&hub.addresses)),
+        ];
+        let endpoints = hub
+            .routing
+            .iter()
+            .flat_map(|routing| routing.document.endpoints.iter());
+        let endpoints = endpoints.map(|(_, endpoint)| {
+            let paused = if endpoint.is_paused == Some(true) {
+                " (paused)"
+            } else {
+                ""
+            };
+            let target = match endpoint.servers() {
+                servers if servers.is_empty() => endpoint.url.clone().unwrap_or_default(),
+                servers => listed(servers),
+            };
+            ("endpoint", format!("{} to {target}{paused}", endpoint.name))
+        });
+        let mut further = lists
+            .into_iter()
+            .filter(|(_, list)| !list.is_empty())
+            .chain(endpoints);
+        further.try_for_each(|(label, value)| line(f, label, &value))
+    }
+}
+
+fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::codec;
+
+    use super::*;
+
+    #[test]
+    fn a_hub_record_of_a_later_version_asks_for_its_release() {
+        let frame = Frame {
+            kind: Kind::Hub,
+            partition: PartitionId(0),
+            payload: codec::encode(u8::MAX, &0_u8).into(),
+        };
+        let told = Contents::default().add(frame).unwrap_err().to_string();
+        assert_eq!(told, "its hub is of a later release: use that release");
+    }
+}

@@ -1,0 +1,269 @@
+//! The layout of a backup.
+//!
+//! ```text
+//! backup = "roost-backup\n", u8 format (1), frames
+//! frame  = u8 kind, u16 LE partition, u32 LE length, payload, u32 LE CRC-32C
+//! ```
+//!
+//! A checksum covers head and payload of its frame and of all before it, so a frame that is missing or out of place
+//! shows like a changed bit. The last frame is of the kind [`Kind::End`].
+
+use std::io::{self, ErrorKind, Read, Write};
+
+use bytes::Bytes;
+use crc32c::crc32c_append;
+use roost_cluster::rpc::MAX_PAYLOAD;
+use roost_model::PartitionId;
+
+pub(super) const MAGIC: &[u8; 13] = b"roost-backup\n";
+const FORMAT: u8 = 1;
+
+/// The type of a frame's payload. Numbers are never reused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// The hub's record.
+    Hub = 1,
+    /// A chunk of a partition's rows.
+    Rows = 2,
+    /// No payload: the partition's rows so far do not count, because their connection broke.
+    Discard = 3,
+    /// A page of a partition's events.
+    Events = 4,
+    /// End marker, without payload.
+    End = 5,
+    /// A [piece](roost_model::file::FilePiece) of one of a partition's files.
+    Files = 6,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Frame {
+    pub kind: Kind,
+    /// Zero where the kind has none.
+    pub partition: PartitionId,
+    pub payload: Bytes,
+}
+
+/// Why bytes are no whole backup.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FrameError {
+    #[error(
+        "it is not a Roost backup; unpack it if it is compressed, and give a file of `roost export` to `roost import`"
+    )]
+    Foreign,
+    /// No checksum covers the format's byte.
+    #[error(
+        "it has the unknown format {0}: it is of a later release, or damaged; use that release, or take another backup"
+    )]
+    UnknownFormat(u8),
+    #[error("it is cut off after byte {0}; take another backup")]
+    CutOff(u64),
+    #[error("it is damaged after byte {0}; take another backup")]
+    Damaged(u64),
+    #[error(transparent)]
+    Io(io::Error),
+}
+
+#[derive(Debug)]
+pub(super) struct FrameWriter<W> {
+    out: W,
+    checksum: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct FrameReader<R> {
+    input: R,
+    checksum: u32,
+    /// Bytes that were found sound.
+    sound: u64,
+}
+
+// === impl FrameWriter ===
+
+impl<W: Write> FrameWriter<W> {
+    pub(super) fn new(mut out: W) -> io::Result<Self> {
+        out.write_all(MAGIC)?;
+        out.write_all(&[FORMAT])?;
+        Ok(Self { out, checksum: 0 })
+    }
+
+    pub(super) fn write(&mut self, frame: &Frame) -> io::Result<()> {
+        let length = u32::try_from(frame.payload.len()).map_err(io::Error::other)?;
+        let head = [
+            &[frame.kind as u8][..],
+            &frame.partition.get().to_le_bytes(),
+            &length.to_le_bytes(),
+        ]
+        .concat();
+        self.checksum = crc32c_append(crc32c_append(self.checksum, &head), &frame.payload);
+        self.out.write_all(&head)?;
+        self.out.write_all(&frame.payload)?;
+        self.out.write_all(&self.checksum.to_le_bytes())
+    }
+}
+
+// === impl FrameReader ===
+
+impl<R: Read> FrameReader<R> {
+    pub(super) fn new(input: R) -> Result<Self, FrameError> {
+        let mut reader = Self {
+            input,
+            checksum: 0,
+            sound: 0,
+        };
+        let [magic @ .., format] = reader.read_array::<{ MAGIC.len() + 1 }>()?;
+        if magic != *MAGIC {
+            return Err(FrameError::Foreign);
+        }
+        if format != FORMAT {
+            return Err(FrameError::UnknownFormat(format));
+        }
+        reader.sound = MAGIC.len() as u64 + 1;
+        Ok(reader)
+    }
+
+    /// How many bytes were found sound.
+    pub(super) fn position(&self) -> u64 {
+        self.sound
+    }
+
+    /// The next frame; none for the last one.
+    pub(super) fn next(&mut self) -> Result<Option<Frame>, FrameError> {
+        let head = self.read_array::<7>()?;
+        let [kind, low, high, length @ ..] = head;
+        let length = u32::from_le_bytes(length) as usize;
+        let kinds = [
+            Kind::Hub,
+            Kind::Rows,
+            Kind::Discard,
+            Kind::Events,
+            Kind::End,
+            Kind::Files,
+        ];
+        let kind = kinds.into_iter().find(|known| *known as u8 == kind);
+        let kind = kind
+            .filter(|_| length <= MAX_PAYLOAD)
+            .ok_or(FrameError::Damaged(self.sound))?;
+        let mut payload = vec![0; length];
+        self.fill(&mut payload)?;
+        self.checksum = crc32c_append(crc32c_append(self.checksum, &head), &payload);
+        let checksum = self.read_array()?;
+        if u32::from_le_bytes(checksum) != self.checksum {
+            return Err(FrameError::Damaged(self.sound));
+        }
+        self.sound += (head.len() + length + checksum.len()) as u64;
+        if kind == Kind::End {
+            return match self.input.read(&mut [0]) {
+                Ok(0) => Ok(None),
+                _ => Err(FrameError::Damaged(self.sound)),
+            };
+        }
+        Ok(Some(Frame {
+            kind,
+            partition: PartitionId(u16::from_le_bytes([low, high])),
+            payload: payload.into(),
+        }))
+    }
+
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], FrameError> {
+        let mut bytes = [0; N];
+        self.fill(&mut bytes).map(|()| bytes)
+    }
+
+    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), FrameError> {
+        self.input
+            .read_exact(bytes)
+            .map_err(|error| match error.kind() {
+                ErrorKind::UnexpectedEof => FrameError::CutOff(self.sound),
+                // Decryption cannot tell a block that is cut off from one that was changed.
+                ErrorKind::InvalidData => FrameError::Io(io::Error::other(format!(
+                    "it is damaged or cut off after byte {}; take another backup",
+                    self.sound
+                ))),
+                _ => FrameError::Io(error),
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn frame(kind: Kind, payload: &'static [u8]) -> Frame {
+        Frame {
+            kind,
+            partition: PartitionId(3),
+            payload: Bytes::from_static(payload),
+        }
+    }
+
+    fn written() -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let mut writer = FrameWriter::new(&mut bytes).unwrap();
+        for frame in [
+            frame(Kind::Rows, b"one"),
+            frame(Kind::Events, b"two"),
+            frame(Kind::End, b""),
+        ] {
+            writer.write(&frame).unwrap();
+        }
+        bytes
+    }
+
+    fn read(bytes: &[u8]) -> Result<Vec<Frame>, FrameError> {
+        let mut reader = FrameReader::new(bytes)?;
+        std::iter::from_fn(|| reader.next().transpose()).collect()
+    }
+
+    #[test]
+    fn frames_come_back_as_they_were_written() {
+        assert!(written().starts_with(b"roost-backup\n\x01\x02\x03\0\x03\0\0\0one"));
+        assert_eq!(
+            read(&written()).unwrap(),
+            [frame(Kind::Rows, b"one"), frame(Kind::Events, b"two")]
+        );
+    }
+
+    #[test]
+    fn every_cut_and_every_changed_bit_is_noticed() {
+        let whole = written();
+        for length in 0..whole.len() {
+            assert!(
+                matches!(read(&whole[..length]), Err(FrameError::CutOff(_))),
+                "{length}"
+            );
+        }
+        for bit in 0..whole.len() * 8 {
+            let mut changed = whole.clone();
+            changed[bit / 8] ^= 1 << (bit % 8);
+            assert!(read(&changed).is_err(), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn frames_that_are_missing_swapped_or_behind_the_end_are_damage() {
+        let whole = written();
+        let (front, one, two, end) = (&whole[..14], &whole[14..28], &whole[28..42], &whole[42..]);
+        for parts in [
+            &[front, two, end][..],
+            &[front, two, one, end],
+            &[front, one, end],
+            &[&whole, one],
+        ] {
+            assert!(matches!(read(&parts.concat()), Err(FrameError::Damaged(_))));
+        }
+    }
+
+    #[test]
+    fn an_unknown_format_has_two_causes_and_is_told_from_another_kind_of_file() {
+        for bit in 0..8 {
+            let mut changed = written();
+            changed[MAGIC.len()] ^= 1 << bit;
+            let told = read(&changed).unwrap_err().to_string();
+            assert!(told.contains("of a later release, or damaged"), "{told}");
+        }
+        assert!(matches!(
+            read(br#"{"id":"thermostat-1"}"#),
+            Err(FrameError::Foreign)
+        ));
+    }
+}

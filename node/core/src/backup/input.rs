@@ -1,0 +1,106 @@
+//! Reads a backup from its beginning to its end.
+
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use clap::Args;
+
+use super::contents::{Backup, Contents, Found};
+use super::encryption::decrypt;
+use super::frames::FrameReader;
+use crate::files;
+use crate::output::Bar;
+
+/// Options of every command that reads a backup.
+#[derive(Debug, Args)]
+pub struct InputArgs {
+    /// The backup; `-` is standard input
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+
+    /// File with the secret key, if the backup is encrypted
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+}
+
+impl InputArgs {
+    /// Another backup, read with the same key file.
+    pub fn with_file(&self, file: &Path) -> Self {
+        Self {
+            file: file.to_owned(),
+            key: self.key.clone(),
+        }
+    }
+
+    /// Hands everything in the backup to `visit`. It is known to be whole only when this has returned. Blocks.
+    ///
+    /// # Errors
+    /// It cannot be read or decrypted, or is not whole; what `visit` fails with.
+    pub fn read(&self, visit: impl FnMut(Found) -> anyhow::Result<()>) -> anyhow::Result<Backup> {
+        self.read_and_copy(io::sink(), visit)
+    }
+
+    /// As [`InputArgs::read`], and writes the decrypted bytes to `copy` as they are read.
+    pub fn read_and_copy(
+        &self,
+        copy: impl Write,
+        visit: impl FnMut(Found) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Backup> {
+        let unusable = format!("cannot use {}", files::shown(&self.file, "input"));
+        let input =
+            decrypt(files::open(&self.file)?, self.key.as_deref()).context(unusable.clone())?;
+        let bar = Bar::of_file(&self.file);
+        read_frames(Tee { input, copy }, &unusable, |at| bar.at(at), visit)
+    }
+}
+
+/// Reads a backup that is not encrypted, and checks its hub's records as a restore needs them. `unusable` goes in front
+/// of the backup's own faults, and `progress` is told the bytes that were read.
+///
+/// # Errors
+/// As [`InputArgs::read`].
+pub(crate) fn read_frames(
+    input: impl Read,
+    unusable: &str,
+    progress: impl Fn(u64),
+    mut visit: impl FnMut(Found) -> anyhow::Result<()>,
+) -> anyhow::Result<Backup> {
+    let unusable = || unusable.to_owned();
+    let mut frames = FrameReader::new(input).with_context(unusable)?;
+    let mut contents = Contents::default();
+    while let Some(frame) = frames.next().with_context(unusable)? {
+        if let Some(found) = contents.add(frame).with_context(unusable)? {
+            if let Found::Hub(hub) = &found {
+                hub.validate().with_context(unusable)?;
+            }
+            visit(found)?;
+        }
+        progress(frames.position());
+    }
+    let backup = contents.finish().with_context(unusable)?;
+    backup.hub.validate().with_context(unusable)?;
+    Ok(backup)
+}
+
+/// Copies what is read.
+struct Tee<R, W> {
+    input: R,
+    copy: W,
+}
+
+impl<R: Read, W: Write> Read for Tee<R, W> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.input.read(buffer)?;
+        self.copy.write_all(&buffer[..length])?;
+        Ok(length)
+    }
+}
+
+/// Whether a regular file begins as a backup does, encrypted or not.
+pub fn is_backup(path: &Path) -> bool {
+    let mut front = [0; 32];
+    path.is_file()
+        && std::fs::File::open(path).is_ok_and(|mut file| file.read_exact(&mut front).is_ok())
+        && (front.starts_with(super::frames::MAGIC) || front.starts_with(super::encryption::MAGIC))
+}

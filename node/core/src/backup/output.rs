@@ -1,0 +1,90 @@
+//! Writes a backup on a thread of its own. A file has its name only once it is whole and on disk.
+
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use super::encryption::{Recipient, encrypt};
+use super::frames::{Frame, FrameWriter, Kind};
+use crate::files::{self, FileError, PartFile, Target};
+
+/// Frames that wait for the disk.
+const FRAMES: usize = 32;
+
+/// Where a backup goes.
+#[derive(Debug)]
+pub struct Output {
+    path: PathBuf,
+    frames: mpsc::Sender<Frame>,
+    writer: JoinHandle<io::Result<()>>,
+}
+
+impl Output {
+    /// # Errors
+    /// The file cannot be made.
+    pub fn open(path: &Path, recipients: Vec<Recipient>) -> Result<Self, FileError> {
+        let cannot = |error| FileError::new("write", path, error);
+        let (frames, queue) = mpsc::channel(FRAMES);
+        let writer = match files::target(path).map_err(cannot)? {
+            Target::Stream => {
+                let stream = files::open_stream(path).map_err(cannot)?;
+                tokio::task::spawn_blocking(move || write_frames(stream, &recipients, queue))
+            }
+            Target::File(target) => {
+                let part = PartFile::of(target);
+                let file = part.create().map_err(cannot)?;
+                tokio::task::spawn_blocking(move || {
+                    write_frames(file, &recipients, queue)?;
+                    part.commit()
+                })
+            }
+        };
+        Ok(Self {
+            path: path.to_owned(),
+            frames,
+            writer,
+        })
+    }
+
+    /// Waits for room. When it fails, [`Output::close`] tells why.
+    pub async fn write(&self, frame: Frame) -> anyhow::Result<()> {
+        self.frames
+            .send(frame)
+            .await
+            .ok()
+            .context("the backup cannot be written")
+    }
+
+    /// Waits until everything is written. A file that has not had its last frame is removed.
+    ///
+    /// # Errors
+    /// Something could not be written.
+    pub async fn close(self) -> anyhow::Result<()> {
+        drop(self.frames);
+        match self.writer.await? {
+            // The sender has given up, and reports its own error.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
+            written => Ok(written.map_err(|error| FileError::new("write", &self.path, error))?),
+        }
+    }
+}
+
+fn write_frames(
+    out: impl Write,
+    recipients: &[Recipient],
+    mut queue: mpsc::Receiver<Frame>,
+) -> io::Result<()> {
+    encrypt(BufWriter::new(out), recipients, |out| {
+        let mut writer = FrameWriter::new(out)?;
+        loop {
+            let frame = queue.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)?;
+            writer.write(&frame)?;
+            if frame.kind == Kind::End {
+                return Ok(());
+            }
+        }
+    })
+}

@@ -1,0 +1,23 @@
+//! The time of day for the commands: token expiry and certificate validity. A node's own time comes
+//! from the cluster's clock.
+
+use std::time::Duration;
+
+use roost_cluster::{Clock, SystemClock};
+use roost_model::Timestamp;
+
+/// The moment `later` from now.
+pub fn after(later: Duration) -> Timestamp {
+    Timestamp(
+        SystemClock
+            .now()
+            .0
+            .saturating_add(u64::try_from(later.as_millis()).unwrap_or(u64::MAX)),
+    )
+}
+
+/// `2026-03-01T08:15:00Z`
+pub fn to_the_second(at: Timestamp) -> String {
+    let exact = at.to_iso();
+    format!("{}Z", exact.split(['.', 'Z']).next().unwrap_or_default())
+}

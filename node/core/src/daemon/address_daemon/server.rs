@@ -1,0 +1,249 @@
+//! The daemon's process: takes the node's orders, one after the other.
+
+use std::fs::{self, Permissions};
+use std::net::IpAddr;
+use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _, chown};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use bincode::Encode;
+use nix::unistd::User;
+use roost_cluster::{KeeperError, MAX_LISTED_CONNECTIONS};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use tokio::net::unix::pipe;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use super::holdings::Holdings;
+use super::link::Link;
+use super::order::{self, Addressed, Order};
+use super::session::{self, Request};
+use super::{sockets, tickle};
+use crate::daemon::config::AddressesConfig;
+use crate::output::reasons;
+use crate::signals::Signals;
+
+/// A node that stands still in the middle of an order holds up nothing for longer.
+const READ_TIMEOUT: Duration = Duration::from_millis(250);
+
+struct Daemon {
+    config: AddressesConfig,
+    uid: u32,
+    holdings: Holdings,
+    /// The process that holds the addresses. Its descriptor is readable once the kernel has closed all its sockets, so
+    /// the devices have been told before the addresses go.
+    node: Option<(Pid, pipe::Receiver)>,
+}
+
+/// Runs until it is told to stop. Connections to an address that leaves are ended within `drain`.
+///
+/// # Errors
+/// No network is allowed, the user is unknown, a capability is missing, or the socket cannot be made.
+pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<()> {
+    ensure!(
+        !config.networks.is_empty(),
+        "`addresses.networks` allows no address: list the networks of the floating IPs there"
+    );
+    let user = User::from_name(&config.user).context("cannot read the list of users")?;
+    let user = user
+        .with_context(|| format!("`addresses.user`: this machine has no user {}", config.user))?;
+    let mut signals = Signals::listen()?;
+    let holdings = Holdings::open(drain)
+        .await
+        .context("`roost addresses` needs CAP_NET_ADMIN and CAP_NET_RAW")?;
+    let listener = listen(&config.socket, user.gid.as_raw())
+        .with_context(|| format!("cannot listen at {}", config.socket.display()))?;
+    let beside = session::socket_beside(&config.socket);
+    let sessions = listen(&beside, user.gid.as_raw())
+        .with_context(|| format!("cannot listen at {}", beside.display()))?;
+    let (ordered, mut orders) = mpsc::channel::<(Pid, Request)>(1);
+    let networks: Vec<String> = config.networks.iter().map(ToString::to_string).collect();
+    tracing::info!(socket = %config.socket.display(), networks = networks.join(", "), "waiting for the node's orders");
+    let mut daemon = Daemon {
+        config,
+        uid: user.uid.as_raw(),
+        holdings,
+        node: None,
+    };
+    loop {
+        let next_expiry = daemon.holdings.next_expiry();
+        tokio::select! {
+            biased;
+            () = signals.stop() => break,
+            () = ended(daemon.node.as_ref()) => {
+                daemon.node = None;
+                daemon.holdings.release_all("the node has exited").await;
+            }
+            () = sleep(next_expiry) => daemon.holdings.release_expired().await,
+            Some((pid, request)) = orders.recv() => daemon.obey(pid, request).await,
+            stream = accept(&listener) => daemon.obey_single(stream).await,
+            stream = accept(&sessions) => daemon.start_session(stream, ordered.clone()),
+        }
+    }
+    daemon
+        .holdings
+        .release_all("the address daemon is stopping")
+        .await;
+    daemon.holdings.drained().await;
+    tracing::info!("stopped");
+    Ok(())
+}
+
+fn listen(path: &Path, group: u32) -> anyhow::Result<UnixListener> {
+    if path
+        .symlink_metadata()
+        .is_ok_and(|file| file.file_type().is_socket())
+    {
+        let is_served = std::os::unix::net::UnixStream::connect(path).is_ok();
+        ensure!(!is_served, "another `roost addresses` runs there");
+        fs::remove_file(path)?;
+    }
+    fs::create_dir_all(path.parent().unwrap_or(path))?;
+    let listener = UnixListener::bind(path)?;
+    // Other users could fill its backlog.
+    chown(path, None, Some(group))
+        .context("the address daemon must be in the group of the node's user")?;
+    fs::set_permissions(path, Permissions::from_mode(0o660))?;
+    Ok(listener)
+}
+
+async fn accept(listener: &UnixListener) -> UnixStream {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => return stream,
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a connection of the node");
+                sleep(READ_TIMEOUT).await;
+            }
+        }
+    }
+}
+
+async fn ended(node: Option<&(Pid, pipe::Receiver)>) {
+    match node {
+        Some((_, process)) => drop(process.readable().await),
+        None => std::future::pending().await,
+    }
+}
+
+impl Daemon {
+    /// Another user's connection is closed; its node then sends a single order, whose answer names the cause.
+    fn start_session(&self, stream: UnixStream, ordered: mpsc::Sender<(Pid, Request)>) {
+        let Ok(pid) = self.authorize(&stream) else {
+            return;
+        };
+        tokio::spawn(session::serve(stream, move |request| {
+            let ordered = ordered.clone();
+            async move { drop(ordered.send((pid, request)).await) }
+        }));
+    }
+
+    /// Obeys an order that has a connection of its own.
+    async fn obey_single(&mut self, mut stream: UnixStream) {
+        let (reply, answered) = oneshot::channel();
+        match self.authorize(&stream) {
+            Ok(pid) => {
+                if let Ok(Ok(order)) = timeout(READ_TIMEOUT, order::receive(&mut stream)).await {
+                    self.obey(pid, (order, reply)).await;
+                }
+            }
+            Err(error) => answer(reply, async { Err::<(), _>(error) }),
+        }
+        tokio::spawn(async move {
+            if let Ok(answer) = answered.await {
+                let _ = order::send(&mut stream, &answer).await;
+            }
+        });
+    }
+
+    /// Changes of addresses are made before the next order is read; all else runs beside them.
+    async fn obey(&mut self, pid: Pid, (order, reply): Request) {
+        let Ok((ip, order)) = order::decode::<Addressed>(&order) else {
+            return;
+        };
+        if !self
+            .config
+            .networks
+            .iter()
+            .any(|network| network.contains(ip))
+        {
+            let refusal = async { bail!("the address is outside of its `addresses.networks`") };
+            return answer::<()>(reply, refusal);
+        }
+        match order {
+            Order::Hold { until } => {
+                let held = self.hold(ip, until, pid).await;
+                answer(reply, async { held });
+            }
+            Order::Release => {
+                let released = self.holdings.release(ip, "the node releases it").await;
+                answer(reply, async { released });
+            }
+            Order::Check => {
+                let checked = self.holdings.check(ip).map(drop);
+                answer(reply, async { checked });
+            }
+            Order::Probe => {
+                let neighbours = self.holdings.neighbours();
+                let probe = move || {
+                    neighbours
+                        .probe(&Link::for_address(ip)?, ip)
+                        .context("cannot probe")
+                };
+                answer(reply, async { spawn_blocking(probe).await? });
+            }
+            Order::Connections => answer(reply, async move {
+                let sockets = spawn_blocking(move || sockets::list(ip)).await??;
+                Ok(sockets
+                    .iter()
+                    .take(MAX_LISTED_CONNECTIONS)
+                    .map(sockets::TcpSocket::connection)
+                    .collect::<Vec<_>>())
+            }),
+            Order::Tickle(connections) => {
+                let is_held = self.holdings.is_held(ip);
+                answer(reply, async move {
+                    ensure!(is_held, "the address is not held");
+                    Ok(tickle::start(ip, connections)?)
+                });
+            }
+        }
+    }
+
+    fn authorize(&self, stream: &UnixStream) -> anyhow::Result<Pid> {
+        let caller = stream.peer_cred()?;
+        let (uid, user) = (caller.uid(), &self.config.user);
+        ensure!(
+            uid == self.uid,
+            "`roost addresses` obeys the user {user} only (`addresses.user`), not user {uid}"
+        );
+        caller
+            .pid()
+            .and_then(Pid::from_raw)
+            .context("`roost addresses` cannot see the node's process")
+    }
+
+    async fn hold(&mut self, ip: IpAddr, until: Duration, pid: Pid) -> anyhow::Result<()> {
+        if self.node.as_ref().is_none_or(|(known, _)| *known != pid) {
+            let process =
+                pidfd_open(pid, PidfdFlags::empty()).context("cannot watch the node's process")?;
+            // It is only polled, never read, so it can stand in for a pipe.
+            self.node = Some((pid, pipe::Receiver::from_owned_fd_unchecked(process)?));
+        }
+        self.holdings.hold(ip, until).await
+    }
+}
+
+fn answer<T: Encode + Send + Sync>(
+    reply: oneshot::Sender<Vec<u8>>,
+    work: impl Future<Output = anyhow::Result<T>> + Send + 'static,
+) {
+    tokio::spawn(async move {
+        let result = work.await.map_err(|error| KeeperError(reasons(&error)));
+        // A node that no longer waits asks again.
+        let _ = reply.send(order::encode(&result));
+    });
+}

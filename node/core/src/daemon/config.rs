@@ -1,0 +1,215 @@
+//! The typed configuration of `roost node`: one struct per component, beside the component, read once
+//! at start.
+//!
+//! ```text
+//! defaults in the structs  <  the TOML file  <  environment (ROOST_SECTION__KEY)
+//!                                  │
+//!                    deny_unknown_fields, ranges, paths made absolute
+//!                                  ▼
+//!                             NodeConfig
+//! ```
+//!
+//! A key that no component knows is an error that names the key, so that a misspelt setting cannot
+//! silently keep its default.
+
+mod addresses;
+mod cluster;
+mod error;
+mod example;
+mod files;
+mod hub;
+mod load;
+mod log;
+mod months;
+mod mqtt;
+mod problem;
+mod variables;
+
+use std::path::{Path, PathBuf};
+
+use roost_actors::{FileStorage, Timings};
+use roost_amqp::AmqpConfig;
+use roost_cluster::{ClusterSettings, HubSettings, NewUnit, NodeSettings, StorageConfig};
+use roost_edge::{ProxyConfig, TlsSettings};
+use roost_http::{DashboardConfig, HttpConfig};
+use roost_model::{HubConfiguration, Limits};
+use roost_sinks::{OtlpConfig, OtlpExporter, RoutingConfig};
+use serde::{Deserialize, Serialize};
+
+use crate::policies::Policies;
+
+pub use addresses::AddressesConfig;
+pub use cluster::is_host_and_port;
+pub use error::ConfigError;
+pub use example::EXAMPLE;
+pub use files::{DEFAULT_FILES_FOLDER, FilesConfig};
+pub use hub::HubConfig;
+pub use log::{LogConfig, LogFormat, directives};
+pub use mqtt::MqttSection;
+pub use variables::unknown as unknown_variables;
+
+/// Everything a node needs to know before it starts.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NodeConfig {
+    pub cluster: ClusterSettings,
+    #[serde(default)]
+    pub node: NodeSettings,
+    pub storage: StorageConfig,
+    pub hub: HubConfig,
+    pub tls: TlsSettings,
+    #[serde(default)]
+    pub mqtt: MqttSection,
+    #[serde(default)]
+    pub amqp: AmqpConfig,
+    #[serde(default)]
+    pub https: HttpConfig,
+    #[serde(default)]
+    pub dashboard: DashboardConfig,
+    /// Load balancers in front of the listeners.
+    #[serde(default)]
+    pub proxy: ProxyConfig,
+    #[serde(default)]
+    pub addresses: AddressesConfig,
+    #[serde(default)]
+    pub routing: RoutingConfig,
+    #[serde(default)]
+    pub files: FilesConfig,
+    #[serde(default)]
+    pub sessions: Timings,
+    /// Counts when the hub is created, as most of `hub`.
+    #[serde(default)]
+    pub limits: Limits,
+    #[serde(default)]
+    pub log: LogConfig,
+    #[serde(default)]
+    pub otlp: OtlpConfig,
+}
+
+impl NodeConfig {
+    /// Reads `file`, lays the environment over it and checks the result.
+    ///
+    /// # Errors
+    /// A file that cannot be read, a key that is unknown or missing, a value out of its range.
+    pub fn load(file: &Path) -> Result<Self, ConfigError> {
+        load::load(file)
+    }
+
+    /// How the log is to look, for the error of a configuration that does not load.
+    pub fn log_format(file: &Path) -> LogFormat {
+        load::log_format(file)
+    }
+
+    /// The configuration as TOML, defaults included.
+    ///
+    /// # Errors
+    /// A value that TOML cannot hold (an integer beyond `i64`).
+    pub fn to_toml(&self) -> Result<String, ConfigError> {
+        Ok(toml::to_string_pretty(self)?)
+    }
+
+    /// The configuration with which the first hub is created.
+    pub(crate) fn hub_configuration(&self) -> HubConfiguration {
+        HubConfiguration {
+            name: self.hub.name.clone(),
+            aliases: self.hub.aliases.clone(),
+            events: self.hub.events,
+            retention: self.hub.retention.clone(),
+            limits: self.limits.clone(),
+        }
+    }
+
+    /// Whether the node is in its own list of peers, and so may form a cluster.
+    pub(crate) fn is_among_peers(&self) -> bool {
+        cluster::is_founder(&self.cluster)
+    }
+
+    /// Whether the node has been started before on its data folder.
+    pub fn has_data(&self) -> bool {
+        self.storage.dir.join("state").is_dir()
+    }
+
+    /// Where the bytes of uploaded files are kept.
+    pub fn file_storage(&self) -> FileStorage {
+        self.files.storage(&self.storage.dir)
+    }
+
+    /// The first hub, as it is created when the cluster is formed.
+    pub(crate) fn new_unit(&self, policies: Policies) -> NewUnit {
+        NewUnit {
+            partitions: self.hub.partitions,
+            replication: self.hub.replication,
+            settings: HubSettings::new(self.hub_configuration(), policies.into_map()),
+        }
+    }
+
+    /// Fills in what follows from other settings: relative paths start at the folder of the
+    /// configuration file and `~` is the home folder, the advertised address is the one in the list of peers,
+    /// and MQTT and AMQP over WebSocket come through sockets in the data folder.
+    fn complete(&mut self, folder: &Path) -> Result<(), ConfigError> {
+        let certificates = &mut self.cluster.certificates;
+        let paths = [
+            &mut certificates.ca,
+            &mut certificates.certificate,
+            &mut certificates.key,
+            &mut self.storage.dir,
+            &mut self.tls.certificate,
+            &mut self.tls.key,
+            &mut self.addresses.socket,
+        ];
+        let optional = [
+            &mut self.hub.policies_file,
+            &mut self.mqtt.tunnel_socket,
+            &mut self.amqp.tunnel_socket,
+            &mut self.routing.folder,
+            &mut self.files.dir,
+            &mut self.otlp.ca,
+        ];
+        let additional = self.tls.additional.iter_mut();
+        let additional = additional.flat_map(|files| [&mut files.certificate, &mut files.key]);
+        let optional = optional.into_iter().flatten();
+        for path in paths.into_iter().chain(optional).chain(additional) {
+            *path = absolute(path, folder)?;
+        }
+        let storage = &self.storage.dir;
+        self.mqtt
+            .tunnel_socket
+            .get_or_insert_with(|| storage.join("mqtt.sock"));
+        self.amqp
+            .tunnel_socket
+            .get_or_insert_with(|| storage.join("amqp.sock"));
+        cluster::complete(&mut self.cluster);
+        self.log.complete()
+    }
+
+    fn validate(&self) -> Result<(), ConfigError> {
+        cluster::validate(&self.cluster)?;
+        OtlpExporter::new(&self.otlp)?;
+        self.hub
+            .validate(self.is_among_peers() && !self.has_data())?;
+        Ok(self.hub_configuration().validate()?)
+    }
+}
+
+/// A path of the file in `folder`.
+fn absolute(path: &Path, folder: &Path) -> Result<PathBuf, ConfigError> {
+    let from_folder = folder.join(path);
+    let first = path
+        .components()
+        .next()
+        .map(|first| first.as_os_str().to_string_lossy());
+    // A folder of that name was made by releases that did not know better, and its data counts.
+    if !first.is_some_and(|first| first.starts_with('~')) || from_folder.exists() {
+        return Ok(from_folder);
+    }
+    let home = std::env::home_dir().filter(|home| home.is_absolute());
+    match (path.strip_prefix("~"), home) {
+        (Ok(rest), Some(home)) => Ok(home.join(rest)),
+        _ => Err(ConfigError::Home(path.to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod released_tests;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,197 @@
+//! `[log]`: the filter and the format of a node's log.
+
+use roost_model::nearest::{Reach, nearest};
+use serde::{Deserialize, Serialize};
+use tracing_subscriber::EnvFilter;
+
+use super::ConfigError;
+
+/// `[log]`
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct LogConfig {
+    /// `text` for people, or `json` with one object a line.
+    pub format: LogFormat,
+    /// Directives as in `RUST_LOG`: `info`, `warn,roost_mqtt=debug`.
+    pub filter: String,
+}
+
+/// How a log line looks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LogFormat {
+    /// Plain text, coloured when the output is a terminal.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+/// The default filter, which silences libraries whose lines do not help an operator. The HTTPS listener logs bad
+/// requests with their peer in place of `actix_http`. `openraft::raft` and the sink of `ntex_mqtt` tell
+/// as an error, message by message, that a replica was stopped and that a device has gone. `rustls::msgs` warns of
+/// each client that dials an address and not a name. `krafka` opens a span for each record.
+const FILTER: &str = "info,openraft=error,openraft::raft=off,actix_server=warn,actix_http=off,ntex_rt=warn,ntex_server=warn,ntex_io=warn,ntex_mqtt::v3::sink=off,rustls::msgs=error,krafka=warn";
+
+/// Levels as people write them, and as `EnvFilter` does.
+const LEVELS: [(&str, &str); 11] = [
+    ("off", "off"),
+    ("none", "off"),
+    ("error", "error"),
+    ("err", "error"),
+    ("warn", "warn"),
+    ("warning", "warn"),
+    ("info", "info"),
+    ("information", "info"),
+    ("debug", "debug"),
+    ("trace", "trace"),
+    ("verbose", "trace"),
+];
+
+/// Parts of the program that write to the log under their own names.
+const PARTS: [&str; 19] = [
+    "roost",
+    "roost_cli",
+    "roost_model",
+    "roost_engine",
+    "roost_partition",
+    "roost_cluster",
+    "roost_actors",
+    "roost_edge",
+    "roost_mqtt",
+    "roost_amqp",
+    "roost_http",
+    "roost_broker",
+    "roost_provisioning",
+    "roost_monitor",
+    "roost_files",
+    "roost_streams",
+    "roost_sinks",
+    "roost_tunnel",
+    "openraft",
+];
+
+impl Default for LogConfig {
+    fn default() -> Self {
+        Self {
+            format: LogFormat::Text,
+            filter: FILTER.to_owned(),
+        }
+    }
+}
+
+impl LogConfig {
+    /// Brings the filter into the form that the log has.
+    pub(super) fn complete(&mut self) -> Result<(), ConfigError> {
+        self.filter = directives(&self.filter)
+            .map_err(|problem| ConfigError::invalid("log.filter", problem))?;
+        Ok(())
+    }
+}
+
+/// The directives of a filter, levels as `EnvFilter` knows them.
+///
+/// To that, a word that is no level is the name of a part of the program, and everything else is switched off:
+/// here it has to be a part that there is.
+///
+/// # Errors
+/// A directive is neither a level nor such a name.
+pub(crate) fn directives(filter: &str) -> Result<String, String> {
+    // Spans have commas and punctuation of their own.
+    let told = if filter.contains('[') {
+        filter.to_owned()
+    } else {
+        let parts = filter
+            .split(',')
+            .map(str::trim)
+            .filter(|part| !part.is_empty());
+        parts
+            .map(directive)
+            .collect::<Result<Vec<_>, _>>()?
+            .join(",")
+    };
+    match EnvFilter::try_new(&told) {
+        Ok(_) => Ok(told),
+        Err(error) => Err(format!(
+            "is `{filter}`, which is not a valid filter: {error}"
+        )),
+    }
+}
+
+fn directive(text: &str) -> Result<String, String> {
+    let no_level = |word: &str, or: &str| {
+        let meant = match nearest(word, LEVELS.map(|(name, _)| name), Reach::Related) {
+            Some(meant) => format!("did you mean `{meant}`?"),
+            None => "the levels are off, error, warn, info, debug and trace".to_owned(),
+        };
+        format!("has `{word}`, which is not a level{or}; {meant}")
+    };
+    let Some((target, word)) = text.split_once('=') else {
+        return match level(text) {
+            Some(level) => Ok(level.to_owned()),
+            None if PARTS.contains(&part(text)) || text.contains("::") => Ok(text.to_owned()),
+            None => Err(no_level(text, " or a part of Roost")),
+        };
+    };
+    let (target, word) = (target.trim(), word.trim());
+    let level = level(word).ok_or_else(|| no_level(word, ""))?;
+    let part = part(target);
+    if part.starts_with("roost") && !PARTS.contains(&part) {
+        let meant = nearest(part, PARTS, Reach::Related).unwrap_or("roost");
+        return Err(format!(
+            "has `{part}`, which is not a part of Roost; did you mean `{meant}`?"
+        ));
+    }
+    Ok(format!("{target}={level}"))
+}
+
+/// The crate in the name of a module.
+fn part(target: &str) -> &str {
+    target.split_once("::").map_or(target, |(part, _)| part)
+}
+
+fn level(word: &str) -> Option<&'static str> {
+    let mut levels = LEVELS.iter();
+    let word = word.to_ascii_lowercase();
+    let number = ["off", "error", "warn", "info", "debug", "trace"];
+    levels
+        .find(|(name, _)| *name == word)
+        .map(|(_, level)| *level)
+        .or_else(|| number.get(word.parse::<usize>().ok()?).copied())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn levels_are_taken_as_people_write_them() {
+        for (written, read) in [
+            ("warning", "warn"),
+            ("WARNING", "warn"),
+            ("Info, roost_mqtt = DEBUG", "info,roost_mqtt=debug"),
+            ("3", "info"),
+            ("off", "off"),
+            ("roost_mqtt", "roost_mqtt"),
+            ("openraft::raft", "openraft::raft"),
+            ("info,hyper=warn", "info,hyper=warn"),
+            (FILTER, FILTER),
+        ] {
+            assert_eq!(directives(written).as_deref(), Ok(read));
+        }
+    }
+
+    #[test]
+    fn what_would_switch_the_log_off_by_accident_is_refused() {
+        for (written, meant) in [
+            ("dbug", "did you mean `debug`?"),
+            ("wran", "did you mean `warn`?"),
+            ("everything", "the levels are"),
+            ("info,roost_mqtt=loud", "the levels are"),
+            ("info,roost_mqt=debug", "did you mean `roost_mqtt`?"),
+            ("a=b=c", "not a level"),
+        ] {
+            let refused = directives(written).unwrap_err();
+            assert!(refused.contains(meant), "{written}: {refused}");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! `[mqtt]`: the fields of the released [`MqttConfig`], which can gain none, and the settings that came later.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use roost_mqtt::{MqttConfig, ServeOptions};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct MqttSection {
+    /// Addresses of MQTT over TLS. May be empty where only the tunnel is wanted.
+    pub listen: Vec<SocketAddr>,
+    /// Addresses of MQTT without TLS, for plain devices of hubs that allow it with `mqtt.plaintext`.
+    pub plaintext_listen: Vec<SocketAddr>,
+    /// Unix domain socket on which the HTTPS listener hands over WebSocket byte streams.
+    pub(crate) tunnel_socket: Option<PathBuf>,
+    /// Threads that serve connections, 1 or more; a connection stays on one thread.
+    pub(crate) workers: usize,
+    /// PUBLISH packets of one connection that may wait for their acknowledgement, 1 or more.
+    /// With that many waiting, the socket is not read.
+    pub(crate) max_receive: u16,
+    /// Time for the TLS handshake, and after it for CONNECT and its authentication.
+    #[serde(with = "humantime_serde")]
+    pub(crate) handshake_timeout: Duration,
+    /// Connections of one worker; with that many open, new ones wait in the listen backlog.
+    pub(crate) max_connections: usize,
+    /// TLS handshakes that one worker runs at the same time.
+    pub(crate) max_handshakes: usize,
+    /// Time that open connections get to hand over what they have read when the node stops.
+    #[serde(with = "humantime_serde")]
+    pub(crate) shutdown_timeout: Duration,
+}
+
+impl MqttSection {
+    /// The settings as the listener takes them.
+    pub(crate) fn for_listener(&self) -> (MqttConfig, ServeOptions) {
+        let config = MqttConfig {
+            listen: self.listen.clone(),
+            tunnel_socket: self.tunnel_socket.clone(),
+            workers: self.workers,
+            max_receive: self.max_receive,
+            handshake_timeout: self.handshake_timeout,
+            max_connections: self.max_connections,
+            max_handshakes: self.max_handshakes,
+            shutdown_timeout: self.shutdown_timeout,
+        };
+        let options = ServeOptions::default().plaintext_listen(self.plaintext_listen.clone());
+        (config, options)
+    }
+}
+
+impl Default for MqttSection {
+    fn default() -> Self {
+        let config = MqttConfig::default();
+        Self {
+            listen: config.listen,
+            plaintext_listen: Vec::new(),
+            tunnel_socket: config.tunnel_socket,
+            workers: config.workers,
+            max_receive: config.max_receive,
+            handshake_timeout: config.handshake_timeout,
+            max_connections: config.max_connections,
+            max_handshakes: config.max_handshakes,
+            shutdown_timeout: config.shutdown_timeout,
+        }
+    }
+}

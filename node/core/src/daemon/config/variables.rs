@@ -1,0 +1,80 @@
+//! Environment variables that override a key: `ROOST_SECTION__KEY`, for example
+//! `ROOST_MQTT__LISTEN=0.0.0.0:18883`. Variables without the double underscore (such as
+//! `ROOST_CONNECTION_STRING`) belong to the commands and are no configuration keys.
+
+use roost_model::nearest::{Reach, nearest};
+
+use super::NodeConfig;
+
+pub(super) const PREFIX: &str = "ROOST_";
+pub(super) const SEPARATOR: &str = "__";
+
+/// Variables of the scripts and tests of the project.
+const SCRIPTS: [&str; 8] = [
+    "ROOST_BINARY",
+    "ROOST_CACHE",
+    "ROOST_NODE_PATH",
+    "ROOST_OLD_BINARY",
+    "ROOST_PYTHON",
+    "ROOST_RELEASED",
+    "ROOST_UPDATE",
+    "ROOST_BENCH",
+];
+
+/// The variable that sets a key, if there is one: its value counts and not the file's.
+pub(super) fn of(key: &str) -> Option<String> {
+    let name = name(key);
+    let mut variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    variables.find(|variable| {
+        // One for a whole table has its fields' errors, too.
+        let variable = variable.to_ascii_uppercase();
+        variable.contains(SEPARATOR) && variable == name
+    })
+}
+
+fn name(key: &str) -> String {
+    let key = key.replace('.', SEPARATOR);
+    format!("{PREFIX}{}", key.to_ascii_uppercase())
+}
+
+/// Warnings about variables that look as if they were for Roost and mean nothing to it.
+/// `commands` are those that commands read.
+pub fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
+    let mut keys = Vec::new();
+    if let Ok(settings) = toml::Value::try_from(config) {
+        collect(&settings, "", &mut keys);
+    }
+    let names: Vec<String> = keys.iter().map(|key| name(key)).collect();
+    let known = || commands.iter().map(String::as_str);
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let unknown = variables.filter(|variable| {
+        variable.starts_with(PREFIX)
+            && !variable.contains(SEPARATOR)
+            && !SCRIPTS.contains(&variable.as_str())
+            && !known().any(|known| known == variable)
+    });
+    let mut told: Vec<String> = unknown
+        .map(|variable| {
+            let all = names.iter().map(String::as_str).chain(known());
+            match nearest(&variable, all, Reach::Related) {
+                Some(meant) => format!("the variable {variable} is unknown; did you mean {meant}?"),
+                None => format!(
+                    "the variable {variable} is unknown; settings are ROOST_SECTION__KEY, with two underscores"
+                ),
+            }
+        })
+        .collect();
+    told.sort_unstable();
+    told
+}
+
+/// The settings below a table, by their whole names.
+fn collect(settings: &toml::Value, above: &str, keys: &mut Vec<String>) {
+    match settings {
+        toml::Value::Table(members) => members.iter().for_each(|(name, value)| {
+            let dot = if above.is_empty() { "" } else { "." };
+            collect(value, &format!("{above}{dot}{name}"), keys);
+        }),
+        _ => keys.push(above.to_owned()),
+    }
+}

@@ -1,0 +1,161 @@
+//! A node from its first log line to its last.
+//!
+//! ```text
+//! claim data folder ─► probes ─► cluster ─► actors ─► edge ─► MQTT, AMQP, HTTPS
+//!                                                                │  until a signal, a failure of the
+//!                                                                ▼  cluster layer or of a listener
+//!                  cluster hands over and flushes ◄─ actors ◄─ addresses move and listeners drain, unless it failed
+//! ```
+
+mod admin;
+mod certificates;
+mod deleted_hubs;
+mod files;
+mod full_disk;
+mod hub;
+mod listeners;
+mod metrics;
+mod probes;
+mod restore;
+
+use std::mem::ManuallyDrop;
+use std::sync::Arc;
+
+use anyhow::Context;
+use roost_cluster::transport::tcp::TcpTransport;
+use roost_cluster::{Cluster, ConsensusRuntime, LaunchOptions, SystemClock};
+use rustix::fs::Mode;
+use tokio_util::sync::CancellationToken;
+
+use crate::daemon::config::NodeConfig;
+use crate::daemon::instance::Instance;
+use crate::daemon::{scheduling, telemetry};
+use crate::policies::Policies;
+use crate::signals::Signals;
+
+use crate::daemon::stop_timeouts::{DRAIN_GRACE, HAND_OVER};
+use files::FileLimit;
+use listeners::Listeners;
+use probes::State;
+
+/// Runs a node until it is told to stop.
+///
+/// # Errors
+/// The node cannot start, or the cluster layer or a listener has failed.
+pub async fn run(config: NodeConfig) -> anyhow::Result<()> {
+    let folder = config.storage.dir.clone();
+    let outcome = run_until_stopped(config).await;
+    outcome.map_err(|error| full_disk::explain(error, &folder))
+}
+
+async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
+    let mut signals = Signals::listen()
+        .context("cannot listen for signals")?
+        .without_hang_up();
+    // All keys will be in the node's files, and the folder may have been made by somebody else.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    // The locks last until the process exits: it holds its ports and databases for a moment after this has returned.
+    let instance = ManuallyDrop::new(Instance::claim(&config.storage.dir).await?);
+    let _files_instance = ManuallyDrop::new(claim_files(&config).await?);
+    let files = FileLimit::raise();
+    let recorder = telemetry::start_metrics()?;
+    metrics::describe();
+    let version = env!("CARGO_PKG_VERSION");
+    tracing::info!(node = config.cluster.node_id, hub = %config.hub.name, version, "starting");
+    scheduling::apply(&config.node);
+
+    let shutdown = CancellationToken::new();
+    let state = State::new(recorder);
+    probes::serve(&config.https, &state, files.probes(), &shutdown)?;
+
+    let cluster = start_cluster(&config).await?;
+    state.started(cluster.clone());
+    hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
+    let mut failed = cluster.failed();
+    let listeners = match Listeners::start(&config, &cluster, files, &shutdown) {
+        Ok(listeners) => listeners,
+        Err(error) => {
+            cluster.shutdown().await;
+            if !cluster.has_taken_part() {
+                instance.leave_no_trace();
+            }
+            return Err(error);
+        }
+    };
+    let mut ended = tokio::spawn(listeners.ended());
+
+    let outcome = tokio::select! {
+        () = signals.stop() => Ok(()),
+        () = state.log_readiness() => Ok(()),
+        reason = failed.wait_for(Option::is_some) => {
+            let reason = reason.ok().and_then(|reason| reason.clone());
+            Err(anyhow::anyhow!(reason.unwrap_or_else(|| "the cluster layer has stopped".to_owned())))
+        }
+        ended = &mut ended => match ended {
+            Ok(Ok(())) => Err(anyhow::anyhow!("the listeners have stopped")),
+            Ok(Err(error)) => Err(error),
+            Err(error) => Err(error.into()),
+        },
+    };
+    tracing::info!("stopping");
+    state.stopping();
+    if outcome.is_ok() {
+        cluster.hand_over_addresses().await;
+    }
+    shutdown.cancel();
+    // A node that has failed has nowhere to hand over what it has read; the sooner its sockets break,
+    // the sooner its devices are at another one.
+    if outcome.is_ok()
+        && !ended.is_finished()
+        && tokio::time::timeout(config.sessions.drain + DRAIN_GRACE, &mut ended)
+            .await
+            .is_err()
+    {
+        tracing::warn!("the listeners did not drain in time");
+    }
+    if tokio::time::timeout(HAND_OVER, cluster.shutdown())
+        .await
+        .is_err()
+    {
+        tracing::warn!("the cluster layer did not stop in time; its log will be replayed");
+    }
+    if outcome.is_err() && !cluster.has_taken_part() {
+        instance.leave_no_trace();
+    }
+    tracing::info!("stopped");
+    outcome
+}
+
+/// Two nodes with one folder of files would count as two replicas, and free each other's bytes.
+async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>> {
+    Ok(match &config.files.dir {
+        Some(dir) if *dir != config.storage.dir => Some(Instance::claim(dir).await?),
+        _ => None,
+    })
+}
+
+async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
+    let policies = match &config.hub.policies_file {
+        // A node that joins a cluster needs none, so it does not matter whether the file is there.
+        _ if !config.is_among_peers() => Policies::none(),
+        Some(file) if file.exists() || !config.has_data() => Policies::load(file)?,
+        // Should the cluster not be formed yet after all, `roost policy recover` prints the owner's key.
+        Some(_) | None => Policies::generate(),
+    };
+    let runtime = ConsensusRuntime::start(config.node.consensus_threads)
+        .context("cannot start the consensus threads")?;
+    let transport = runtime
+        .within(|| TcpTransport::bind(config.cluster.listen, &config.cluster.certificates))
+        .with_context(|| format!("cannot listen for other nodes on {}", config.cluster.listen))?;
+    let cluster = Cluster::launch_with(
+        config.cluster.clone(),
+        &config.storage,
+        Arc::new(transport),
+        Arc::new(SystemClock),
+        config.new_unit(policies),
+        LaunchOptions::default()
+            .runtime(runtime)
+            .zone(config.node.zone.clone()),
+    );
+    Ok(cluster.await?)
+}

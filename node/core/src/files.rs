@@ -1,0 +1,242 @@
+//! Files that commands read and write.
+//!
+//! `-` is standard input or output. Text is read in whatever encoding it was saved. A written file is either
+//! wholly there or not at all, and secrets can be read by their owner only; links are followed, and what is no
+//! file, such as a pipe or `/dev/stdout`, is written to as it is.
+
+mod part;
+mod secret;
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use roost_model::text;
+use rustix::fs::OFlags;
+use rustix::io::Errno;
+
+pub use part::PartFile;
+pub use secret::secret;
+
+/// Links that lead to links, at most.
+const MAX_LINKS: usize = 40;
+/// How long the reader of a named pipe may take to open it.
+const PIPE_READER_TIMEOUT: Duration = Duration::from_secs(10);
+const PIPE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The permissions of a new file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// Mode 0644: certificates, configuration.
+    Everyone,
+    /// Mode 0600: keys.
+    Owner,
+}
+
+/// Why a file could not be written or read, with its path.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {action} {}: {reason}", shown(path, if *action == "read" { "input" } else { "output" }))]
+pub struct FileError {
+    action: &'static str,
+    path: PathBuf,
+    reason: String,
+}
+
+/// The destination of a write to a path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Target {
+    /// A file that is there or is to be made. Behind links it is the last one's end.
+    File(PathBuf),
+    /// Standard output, a pipe, a terminal: what is written cannot be taken back.
+    Stream,
+}
+
+impl FileError {
+    pub fn new(action: &'static str, path: &Path, reason: impl ToString) -> Self {
+        Self {
+            action,
+            path: path.to_owned(),
+            reason: reason.to_string(),
+        }
+    }
+}
+
+/// Whether a path means standard input or output.
+pub fn is_standard(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// A path for messages; `direction` is `input` or `output`.
+pub fn shown(path: &Path, direction: &str) -> String {
+    if is_standard(path) {
+        format!("standard {direction}")
+    } else {
+        path.display().to_string()
+    }
+}
+
+/// Replaces `path` by `content` in one step: readers see the old file or the new one.
+pub fn write(path: &Path, content: &str, access: Access) -> Result<(), FileError> {
+    let cannot = |error: io::Error| FileError::new("write", path, error);
+    let Target::File(target) = target(path).map_err(cannot)? else {
+        let mut stream = open_stream(path).map_err(cannot)?;
+        let written = stream.write_all(content.as_bytes());
+        return written.and_then(|()| stream.flush()).map_err(cannot);
+    };
+    let temporary = beside(&target, ".new");
+    let replace = || -> io::Result<()> {
+        let mut file = create(&temporary, access)?;
+        file.write_all(content.as_bytes())?;
+        file.sync_all()?;
+        rename_durably(&temporary, &target)
+    };
+    replace().map_err(cannot)
+}
+
+/// The path with a suffix after its name.
+pub fn beside(path: &Path, suffix: &str) -> PathBuf {
+    let mut beside = path.as_os_str().to_owned();
+    beside.push(suffix);
+    beside.into()
+}
+
+/// An empty file in place of whatever has the name.
+pub fn create(path: &Path, access: Access) -> io::Result<File> {
+    // A leftover of an interrupted write could have another mode.
+    if let Err(error) = fs::remove_file(path)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        return Err(error);
+    }
+    let mode = match access {
+        Access::Everyone => 0o644,
+        Access::Owner => 0o600,
+    };
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true).mode(mode).open(path)
+}
+
+/// Follows links to where a path leads.
+///
+/// # Errors
+/// It is a folder, or links lead in a circle.
+pub fn target(path: &Path) -> io::Result<Target> {
+    if is_standard(path) {
+        return Ok(Target::Stream);
+    }
+    let mut path = path.to_owned();
+    for _ in 0..MAX_LINKS {
+        let found = match fs::symlink_metadata(&path) {
+            Ok(found) => found.file_type(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Target::File(path)),
+            Err(error) => return Err(error),
+        };
+        if found.is_dir() {
+            return Err(io::Error::other("it is a folder, not a file"));
+        } else if found.is_file() {
+            return Ok(Target::File(path));
+        } else if !found.is_symlink() {
+            return Ok(Target::Stream);
+        }
+        let folder = folder_of(&path);
+        // Descriptors of processes, such as /dev/stdout and what a shell makes of >(…), look like links.
+        if fs::canonicalize(folder)?.starts_with("/proc") {
+            return Ok(Target::Stream);
+        }
+        path = folder.join(fs::read_link(&path)?);
+    }
+    Err(io::Error::other("its symbolic links form a loop"))
+}
+
+/// Opens standard output, a pipe or a device for writing.
+pub fn open_stream(path: &Path) -> io::Result<Box<dyn Write + Send>> {
+    if is_standard(path) {
+        return Ok(Box::new(io::stdout()));
+    }
+    if fs::metadata(path)?.file_type().is_fifo() {
+        return Ok(Box::new(open_pipe(path)?));
+    }
+    let file = OpenOptions::new().append(true).open(path)?;
+    Ok(Box::new(file))
+}
+
+/// Waits for a reader, but not for ever.
+fn open_pipe(path: &Path) -> io::Result<File> {
+    let deadline = Instant::now() + PIPE_READER_TIMEOUT;
+    let mut options = OpenOptions::new();
+    let at_once = OFlags::NONBLOCK.bits().cast_signed();
+    options.write(true).custom_flags(at_once);
+    loop {
+        match options.open(path) {
+            Err(error) if error.raw_os_error() == Some(Errno::NXIO.raw_os_error()) => {
+                if Instant::now() >= deadline {
+                    return Err(io::Error::other("it is a pipe, and nobody reads from it"));
+                }
+                std::thread::sleep(PIPE_POLL_INTERVAL);
+            }
+            opened => {
+                let pipe = opened?;
+                rustix::fs::fcntl_setfl(&pipe, OFlags::empty())?;
+                return Ok(pipe);
+            }
+        }
+    }
+}
+
+fn folder_of(path: &Path) -> &Path {
+    match path.parent() {
+        Some(folder) if !folder.as_os_str().is_empty() => folder,
+        _ => Path::new("."),
+    }
+}
+
+/// Gives a synced file another name, which a power cut does not take back: names are on disk once their folder is
+/// synced (fsync(2)).
+pub(crate) fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    File::open(folder_of(to))?.sync_all()
+}
+
+/// Opens a file, a pipe or standard input, the last one only once.
+pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, FileError> {
+    static STANDARD_INPUT_TAKEN: AtomicBool = AtomicBool::new(false);
+    if is_standard(path) {
+        if STANDARD_INPUT_TAKEN.swap(true, Ordering::Relaxed) {
+            let reason = "another argument is `-` as well; name a file for one of them";
+            return Err(FileError::new("read", path, reason));
+        }
+        return Ok(Box::new(io::stdin()));
+    }
+    let file = File::open(path).map_err(|error| FileError::new("read", path, error))?;
+    match file.metadata() {
+        Ok(found) if found.is_dir() => {
+            Err(FileError::new("read", path, "it is a folder, not a file"))
+        }
+        _ => Ok(Box::new(file)),
+    }
+}
+
+/// The bytes of a file.
+pub fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
+    let mut bytes = Vec::new();
+    open(path)?
+        .read_to_end(&mut bytes)
+        .map_err(|error| FileError::new("read", path, error))?;
+    Ok(bytes)
+}
+
+/// The text of a file.
+pub fn read(path: &Path) -> Result<String, FileError> {
+    text::decode(&read_bytes(path)?).map_err(|error| FileError::new("read", path, error))
+}
+
+/// Makes a folder and those above it.
+pub fn create_folder(path: &Path) -> Result<(), FileError> {
+    fs::create_dir_all(path).map_err(|error| FileError::new("create", path, error))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,78 @@
+//! A long file that gets its name only once it is whole and on disk.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use rustix::fs::{Advice, fadvise};
+
+use super::{Access, beside, create, rename_durably};
+
+/// A file is synced after so many bytes: gigabytes at once would hold up the fsyncs of a node on the same disk.
+const SYNC_STEP: usize = 8 << 20;
+/// Between two syncs, writeback is started in steps of this, without waiting for it.
+const WRITEBACK_STEP: usize = 256 << 10;
+
+/// `TARGET.part`, readable by its owner only. Dropping it removes the file, which may hold keys.
+#[derive(Debug)]
+pub struct PartFile {
+    part: PathBuf,
+    target: PathBuf,
+}
+
+/// A writer whose bytes are on disk once it is flushed.
+#[derive(Debug)]
+pub(crate) struct SyncedWriter {
+    file: File,
+    unsynced: usize,
+}
+
+// === impl PartFile ===
+
+impl PartFile {
+    pub fn of(target: PathBuf) -> Self {
+        let part = beside(&target, ".part");
+        Self { part, target }
+    }
+
+    /// Begins the file, in place of an earlier attempt.
+    pub fn create(&self) -> io::Result<SyncedWriter> {
+        let file = create(&self.part, Access::Owner)?;
+        Ok(SyncedWriter { file, unsynced: 0 })
+    }
+
+    /// Replaces the target. The writer must have been flushed.
+    pub fn commit(self) -> io::Result<()> {
+        rename_durably(&self.part, &self.target)
+    }
+}
+
+impl Drop for PartFile {
+    fn drop(&mut self) {
+        // There is none before `create` and after `commit`.
+        let _ = fs::remove_file(&self.part);
+    }
+}
+
+// === impl SyncedWriter ===
+
+impl Write for SyncedWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced >= SYNC_STEP {
+            self.flush()?;
+        }
+        let written = self.file.write(bytes)?;
+        if self.unsynced % WRITEBACK_STEP + written >= WRITEBACK_STEP {
+            // Linux starts to write the dirty pages, and leaves the cache of the clean ones to the node. It is only
+            // advice: the next sync reports errors.
+            let _ = fadvise(&self.file, 0, None, Advice::DontNeed);
+        }
+        self.unsynced += written;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.unsynced = 0;
+        self.file.sync_data()
+    }
+}

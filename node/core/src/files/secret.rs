@@ -1,0 +1,57 @@
+//! Keys and connection strings that stand elsewhere than on the command line, where `ps` and the shell's history show
+//! them.
+
+use std::borrow::Cow;
+use std::path::Path;
+
+use roost_model::text::tidy;
+
+use super::{FileError, is_standard, read};
+
+/// The secret that an option holds, or what is in the file that it names: `@FILE`, a FILE that is there, or `-` for
+/// standard input.
+///
+/// # Errors
+/// The file cannot be read. No message repeats a text that may be the secret.
+pub fn secret(given: &str) -> Result<Cow<'_, str>, FileError> {
+    let plain = tidy(given);
+    let named = match plain.strip_prefix('@') {
+        Some(file) => file,
+        // A path can look like base64, so that a file comes before a key.
+        None if is_standard(Path::new(plain)) || is_file(Path::new(plain)) => plain,
+        None => return Ok(Cow::Borrowed(given)),
+    };
+    read(Path::new(named)).map(Cow::Owned)
+}
+
+/// A file or a pipe; a shell makes one of `<(…)`.
+fn is_file(path: &Path) -> bool {
+    path.metadata().is_ok_and(|found| !found.is_dir())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
+
+    #[test]
+    fn a_secret_is_given_or_in_a_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("key");
+        std::fs::write(&file, format!("\u{feff}{KEY}\r\n")).unwrap();
+        let path = file.to_str().unwrap();
+        for given in [path, &format!("@{path}"), &format!("\"{path}\"")] {
+            assert_eq!(secret(given).unwrap().trim(), KEY, "{given}");
+        }
+        assert!(matches!(secret(KEY).unwrap(), Cow::Borrowed(KEY)));
+    }
+
+    #[test]
+    fn only_what_is_marked_as_a_file_is_named_when_there_is_none() {
+        let refused = secret("@/no/such/key").unwrap_err().to_string();
+        assert!(refused.contains("/no/such/key"), "{refused}");
+        // It may be a key that was typed wrongly.
+        assert_eq!(secret("/no/such/key").unwrap(), "/no/such/key");
+    }
+}

@@ -1,0 +1,181 @@
+//! The output of commands: colours only where they help, and plain tables.
+//!
+//! Text that did not come from this program goes through [`one_line`], [`lines`], [`json`] or [`pretty_json`] on its way.
+//! [`Paint`] and [`Table`] see to that by themselves.
+
+use std::fmt::{self, Display};
+use std::io::{self, IsTerminal, Write};
+
+use owo_colors::{OwoColorize, Style};
+
+mod bar;
+mod escape;
+mod table;
+
+pub use bar::Bar;
+pub use escape::{JsonLines, json, lines, one_line, pretty_json, value_text};
+pub use table::Table;
+
+/// `print!` for a command's answer; see [`write`].
+#[macro_export]
+macro_rules! tell {
+    ($($text:tt)*) => { $crate::output::write(format_args!($($text)*)) };
+}
+
+/// `println!` for a command's answer; see [`write`].
+#[macro_export]
+macro_rules! say {
+    () => { $crate::output::write(format_args!("\n")) };
+    ($($text:tt)*) => { $crate::output::write(format_args!("{}\n", format_args!($($text)*))) };
+}
+
+/// `print!` for a process that must outlive its standard output: text that cannot be
+/// written is dropped.
+#[macro_export]
+macro_rules! note {
+    ($($text:tt)*) => {{
+        let mut out = ::std::io::stdout().lock();
+        let _ = ::std::io::Write::write_fmt(&mut out, format_args!($($text)*));
+        let _ = ::std::io::Write::flush(&mut out);
+    }};
+}
+
+pub use {note, say, tell};
+
+/// Writes to standard output. Ends the process when that is no longer possible: quietly when the
+/// reader of a pipe has had enough, as `head` does, with an error otherwise (a full disk).
+pub fn write(text: fmt::Arguments<'_>) {
+    let mut out = io::stdout().lock();
+    match out.write_fmt(text).and_then(|()| out.flush()) {
+        Ok(()) => {}
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => std::process::exit(0),
+        Err(error) => {
+            eprintln!("error: cannot write to standard output: {error}");
+            std::process::exit(1);
+        }
+    }
+}
+
+/// The last line of a command that has failed.
+pub fn print_error(error: &anyhow::Error) {
+    eprintln!("{}: {}", Paint::stderr().bad("error"), reasons(error));
+}
+
+/// An error and what it came from, each reason once: many errors repeat their sources in their own words. Some quote
+/// the hub, or a node's log.
+pub fn reasons(error: &anyhow::Error) -> String {
+    let mut told = String::new();
+    for cause in error.chain().map(ToString::to_string) {
+        if told.is_empty() {
+            told = cause;
+        } else if !told.contains(&cause) {
+            told = format!("{told}: {cause}");
+        }
+    }
+    lines(&told).into_owned()
+}
+
+/// Whether the user wants colours at all (<https://no-color.org>).
+pub(crate) fn colours_wanted() -> bool {
+    std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+}
+
+/// Colours text when the output is a terminal and `NO_COLOR` is not set.
+#[derive(Debug, Clone, Copy)]
+pub struct Paint {
+    enabled: bool,
+}
+
+/// A text in a colour, or plain.
+#[derive(Debug)]
+pub(crate) struct Painted<T> {
+    text: T,
+    style: Option<Style>,
+}
+
+impl Paint {
+    /// The colours of standard output.
+    pub fn stdout() -> Self {
+        Self {
+            enabled: colours_wanted() && io::stdout().is_terminal(),
+        }
+    }
+
+    /// The colours of standard error.
+    pub fn stderr() -> Self {
+        Self {
+            enabled: colours_wanted() && io::stderr().is_terminal(),
+        }
+    }
+
+    #[cfg(test)]
+    pub fn never() -> Self {
+        Self { enabled: false }
+    }
+
+    pub fn good<T: Display>(self, text: T) -> Painted<T> {
+        self.styled(text, Style::new().green())
+    }
+
+    pub fn bad<T: Display>(self, text: T) -> Painted<T> {
+        self.styled(text, Style::new().red().bold())
+    }
+
+    pub fn name<T: Display>(self, text: T) -> Painted<T> {
+        self.styled(text, Style::new().cyan())
+    }
+
+    pub fn strong<T: Display>(self, text: T) -> Painted<T> {
+        self.styled(text, Style::new().bold())
+    }
+
+    pub fn faint<T: Display>(self, text: T) -> Painted<T> {
+        self.styled(text, Style::new().dimmed())
+    }
+
+    fn styled<T: Display>(self, text: T, style: Style) -> Painted<T> {
+        Painted {
+            text,
+            style: self.enabled.then_some(style),
+        }
+    }
+}
+
+impl<T: Display> Display for Painted<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = self.text.to_string();
+        let text = one_line(&text);
+        match self.style {
+            Some(style) => write!(f, "{}", text.style(style)),
+            None => text.fmt(f),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anyhow::anyhow;
+
+    use super::*;
+
+    #[test]
+    fn a_reason_that_stands_in_another_one_is_not_repeated() {
+        let error = anyhow!("no such file").context("cannot read a: no such file");
+        let error = error.context("the import failed");
+        let told = "the import failed: cannot read a: no such file";
+        assert_eq!(reasons(&error), told);
+    }
+
+    #[test]
+    fn what_is_quoted_in_an_error_or_painted_cannot_steer_the_terminal() {
+        let error = anyhow!("first\nthen \u{9b}2J").context("no");
+        assert_eq!(reasons(&error), "no: first\nthen \\u{9b}2J");
+        let paint = Paint { enabled: true };
+        let painted = paint.name("a\u{1b}[2J").to_string();
+        assert_eq!(painted, "\u{1b}[36ma\\u{1b}[2J\u{1b}[0m");
+        assert_eq!(
+            Paint::never().name("a\n\u{202e}b").to_string(),
+            r"a\n\u{202e}b"
+        );
+    }
+}

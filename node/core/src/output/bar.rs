@@ -1,0 +1,68 @@
+//! The progress bars: on standard error, and only when that is a terminal.
+
+use std::fs::Metadata;
+use std::path::Path;
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+use super::one_line;
+
+/// Bytes on their way, cleared when dropped.
+#[derive(Debug)]
+pub struct Bar(ProgressBar);
+
+impl Bar {
+    /// `total` is in bytes; none for what comes through a pipe.
+    pub fn bytes(total: Option<u64>) -> Self {
+        match total {
+            Some(total) => {
+                let template = "{wide_bar} {bytes}/{total_bytes}  {msg}  {eta} left";
+                Self(ProgressBar::new(total).with_style(style(template)))
+            }
+            None => {
+                let template = "{spinner} {bytes}  {msg}";
+                Self(ProgressBar::new_spinner().with_style(style(template)))
+            }
+        }
+    }
+
+    /// A progress bar for reading a file, or a pipe.
+    pub fn of_file(path: &Path) -> Self {
+        let file = path.metadata().ok().filter(Metadata::is_file);
+        Self::bytes(file.map(|file| file.len()))
+    }
+
+    pub fn devices(total: u64) -> Self {
+        let template = "{wide_bar} {pos}/{len} devices  {per_sec}  {eta} left";
+        Self(ProgressBar::new(total).with_style(style(template)))
+    }
+
+    pub fn at(&self, position: u64) {
+        self.0.set_position(position);
+    }
+
+    /// For work whose total is an estimate that changes.
+    pub fn at_of(&self, position: u64, total: u64) {
+        self.0.set_length(total);
+        self.at(position);
+    }
+
+    /// A line that stays, above the bar or without one.
+    pub fn note(&self, message: &str) {
+        self.0.suspend(|| eprintln!("{}", one_line(message)));
+    }
+
+    pub fn say(&self, message: &str) {
+        self.0.set_message(one_line(message).into_owned());
+    }
+}
+
+impl Drop for Bar {
+    fn drop(&mut self) {
+        self.0.finish_and_clear();
+    }
+}
+
+fn style(template: &str) -> ProgressStyle {
+    ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
+}

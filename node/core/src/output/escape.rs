@@ -1,0 +1,213 @@
+//! Text that devices, back ends, certificates or the hub chose, as it may be shown.
+//!
+//! Characters that steer a terminal are escaped, in plain text as `\u{1b}`. In JSON they become `\u001b`, which is the
+//! same value, so that documents are written in one way for terminals, pipes and files.
+
+use std::borrow::Cow;
+use std::io::{self, Write};
+
+use serde::Serialize;
+use serde_json::Value;
+
+/// Whether a terminal obeys a character instead of showing it: control characters (C0, DEL, C1), the separators of
+/// lines and paragraphs, and those that turn the direction of text around (Bidi_Control in Unicode's PropList.txt).
+fn steers(character: char) -> bool {
+    character.is_control()
+        || matches!(
+            character,
+            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+        )
+}
+
+/// Plain text for one line: line breaks are escaped as well.
+pub fn one_line(text: &str) -> Cow<'_, str> {
+    escape(text, steers, |character| {
+        character.escape_default().to_string()
+    })
+}
+
+/// A JSON value for one line: a string without quotes, nothing for null, and anything else as JSON.
+pub fn value_text(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => one_line(text).into_owned(),
+        other => one_line(&other.to_string()).into_owned(),
+    }
+}
+
+/// Plain text of several lines, with its tabs.
+pub fn lines(text: &str) -> Cow<'_, str> {
+    let steers = |character| steers(character) && !matches!(character, '\n' | '\t');
+    escape(text, steers, |character| {
+        character.escape_default().to_string()
+    })
+}
+
+/// A document as JSON on one line.
+///
+/// # Errors
+/// It has no form in JSON.
+pub fn json(document: &impl Serialize) -> serde_json::Result<String> {
+    let text = serde_json::to_string(document)?;
+    // Raw JSON values may have line breaks between their fields.
+    Ok(escape_json(&text).replace(['\n', '\r', '\t'], " "))
+}
+
+/// A document as JSON with a line for each field.
+///
+/// # Errors
+/// It has no form in JSON.
+pub fn pretty_json(document: &impl Serialize) -> serde_json::Result<String> {
+    let text = serde_json::to_string_pretty(document)?;
+    Ok(escape_json(&text).into_owned())
+}
+
+/// JSON text of the same value. White space stays: within strings JSON has it escaped already (RFC 8259 §7).
+fn escape_json(text: &str) -> Cow<'_, str> {
+    let steers = |character| steers(character) && !matches!(character, '\n' | '\r' | '\t');
+    escape(text, steers, |character| {
+        // None of these characters needs a pair of surrogates.
+        format!("\\u{:04x}", u32::from(character))
+    })
+}
+
+fn escape(
+    text: &str,
+    is_escaped: impl Fn(char) -> bool,
+    escaped: impl Fn(char) -> String,
+) -> Cow<'_, str> {
+    if !text.contains(&is_escaped) {
+        return Cow::Borrowed(text);
+    }
+    let mut shown = String::with_capacity(text.len() + 16);
+    for character in text.chars() {
+        if is_escaped(character) {
+            shown.push_str(&escaped(character));
+        } else {
+            shown.push(character);
+        }
+    }
+    Cow::Owned(shown)
+}
+
+/// A stream of JSON documents, one a line, on its way to where it may be read on a terminal.
+#[derive(Debug)]
+pub struct JsonLines<W> {
+    out: W,
+    /// The line that is not complete yet.
+    line: Vec<u8>,
+}
+
+impl<W: Write> JsonLines<W> {
+    pub fn new(out: W) -> Self {
+        Self {
+            out,
+            line: Vec::new(),
+        }
+    }
+
+    fn write_escaped(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let text = String::from_utf8_lossy(bytes);
+        self.out.write_all(escape_json(&text).as_bytes())
+    }
+}
+
+impl<W: Write> Write for JsonLines<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Some(end) = bytes.iter().rposition(|byte| *byte == b'\n') else {
+            self.line.extend_from_slice(bytes);
+            return Ok(bytes.len());
+        };
+        let (whole, rest) = bytes.split_at(end + 1);
+        let mut lines = std::mem::replace(&mut self.line, rest.to_vec());
+        lines.extend_from_slice(whole);
+        self.write_escaped(&lines)?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let rest = std::mem::take(&mut self.line);
+        self.write_escaped(&rest)?;
+        self.out.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json as value;
+    use serde_json::value::RawValue;
+
+    use super::*;
+
+    /// One of each kind, between letters.
+    const STEERING: &str =
+        "a\u{1b}[2Jb\u{7f}c\u{9b}31md\u{61c}e\u{200e}f\u{202e}g\u{2066}h\u{2069}i\u{2028}j";
+
+    #[test]
+    fn plain_text_shows_what_would_steer_a_terminal() {
+        let shown =
+            r"a\u{1b}[2Jb\u{7f}c\u{9b}31md\u{61c}e\u{200e}f\u{202e}g\u{2066}h\u{2069}i\u{2028}j";
+        assert_eq!(one_line(STEERING), shown);
+        assert_eq!(lines(STEERING), shown);
+        assert_eq!(one_line("a\n\tb\r"), r"a\n\tb\r");
+        assert_eq!(lines("a\n\tb\r"), "a\n\tb\\r");
+    }
+
+    #[test]
+    fn a_value_of_any_type_is_shown() {
+        let values = [value!(1), value!("a\nb"), value!(null), value!(["x"])];
+        assert_eq!(
+            values.each_ref().map(value_text),
+            ["1", r"a\nb", "", r#"["x"]"#]
+        );
+    }
+
+    #[test]
+    fn text_of_any_script_stays_as_it_is() {
+        // With a joiner in the Persian word and in the family.
+        for text in [
+            "Köln",
+            "שלום",
+            "می\u{200c}خواهم",
+            "👨\u{200d}👩\u{200d}👧",
+            "C:\\temp",
+        ] {
+            assert!(matches!(one_line(text), Cow::Borrowed(same) if same == text));
+        }
+    }
+
+    #[test]
+    fn json_keeps_its_value_and_its_lines() {
+        let document = value!({ STEERING: [STEERING, "a\nb"], "number": 1 });
+        for text in [json(&document).unwrap(), pretty_json(&document).unwrap()] {
+            assert!(
+                !text.contains(|char| steers(char) && char != '\n'),
+                "{text}"
+            );
+            assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), document);
+        }
+        assert_eq!(json(&value!({"a": "\u{9b}"})).unwrap(), r#"{"a":"\u009b"}"#);
+        let pretty = pretty_json(&value!({"a": 1})).unwrap();
+        assert_eq!(pretty, "{\n  \"a\": 1\n}");
+    }
+
+    #[test]
+    fn a_part_that_was_kept_as_it_was_written_stays_on_the_line() {
+        let kept = RawValue::from_string("{\"a\":\r\n1,\t\"b\":\"\u{202e}\"}".to_owned()).unwrap();
+        assert_eq!(json(&kept).unwrap(), r#"{"a":  1, "b":"\u202e"}"#);
+    }
+
+    #[test]
+    fn a_stream_has_the_same_lines_however_it_is_cut() {
+        let lines = "{\"a\":\"\u{9b}\u{202e}ö\"}\r\n{\"b\":1}\r\n\"\u{7f}";
+        let expected = "{\"a\":\"\\u009b\\u202eö\"}\r\n{\"b\":1}\r\n\"\\u007f";
+        for size in 1..=lines.len() {
+            let mut stream = JsonLines::new(Vec::new());
+            for piece in lines.as_bytes().chunks(size) {
+                stream.write_all(piece).unwrap();
+            }
+            stream.flush().unwrap();
+            assert_eq!(String::from_utf8(stream.out).unwrap(), expected, "{size}");
+        }
+    }
+}
