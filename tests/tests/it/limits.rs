@@ -5,6 +5,7 @@
 
 mod access;
 mod changed;
+mod coverage;
 mod groups;
 mod identities;
 mod indexes;

@@ -17,7 +17,6 @@ mod failover;
 mod files;
 mod fixture;
 mod healing;
-mod house;
 mod http;
 mod hubs;
 mod jobs;
@@ -39,3 +38,5 @@ mod sdk;
 mod security;
 mod setup;
 mod streams;
+
+use roost_house as house;

@@ -14,22 +14,23 @@ const SKIPPED: &[&str] = &[
 ];
 
 /// The workspace's root folder.
-pub(crate) fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .parent()
+        .ancestors()
+        .nth(2)
         .map(Path::to_path_buf)
         .unwrap_or_default()
 }
 
 /// Every Rust file, relative to the root.
-pub(crate) fn rust_files() -> Vec<PathBuf> {
+pub fn rust_files() -> Vec<PathBuf> {
     let mut files = all_files();
     files.retain(|path| path.extension().is_some_and(|extension| extension == "rs"));
     files
 }
 
 /// Every file that a person wrote, relative to the root. Lock files, pictures and built pages are written by tools.
-pub(super) fn text_files() -> Vec<PathBuf> {
+pub fn text_files() -> Vec<PathBuf> {
     let mut files = all_files();
     files.retain(|path| {
         path.extension()
@@ -40,7 +41,7 @@ pub(super) fn text_files() -> Vec<PathBuf> {
 }
 
 /// Every file, relative to the root.
-pub(super) fn all_files() -> Vec<PathBuf> {
+pub fn all_files() -> Vec<PathBuf> {
     let root = root();
     let mut files = Vec::new();
     let mut folders = vec![root.clone()];

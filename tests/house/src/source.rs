@@ -7,18 +7,18 @@ use super::{lexer, tree};
 
 /// One file below some crate's `src/`, tests apart.
 #[derive(Debug)]
-pub(super) struct Source {
+pub struct Source {
     /// Path relative to the root.
-    pub(super) path: PathBuf,
+    pub path: PathBuf,
     /// Lines that are not part of an inline test module.
-    pub(super) lines: usize,
+    pub lines: usize,
     /// Functions outside of inline tests.
-    pub(super) functions: Vec<Function>,
+    pub functions: Vec<Function>,
 }
 
 impl Source {
     /// Every file of every crate that is not a test.
-    pub(super) fn all() -> Vec<Source> {
+    pub fn all() -> Vec<Source> {
         tree::rust_files()
             .iter()
             .filter(|path| !is_test(path))
@@ -45,16 +45,16 @@ impl Source {
 
 /// A file's product code and its test code; comments and literals are blank in both.
 #[derive(Debug)]
-pub(crate) struct Halves {
+pub struct Halves {
     /// Path relative to the root.
-    pub(crate) path: PathBuf,
-    pub(crate) product: String,
-    pub(crate) tests: String,
+    pub path: PathBuf,
+    pub product: String,
+    pub tests: String,
 }
 
 impl Halves {
     /// Every Rust file.
-    pub(crate) fn all() -> Vec<Self> {
+    pub fn all() -> Vec<Self> {
         let of = |path: PathBuf| {
             let text = std::fs::read_to_string(tree::root().join(&path))
                 .unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()));
@@ -64,7 +64,7 @@ impl Halves {
     }
 
     /// The modules that the file declares as `#[cfg(test)] mod name;`, as paths without an ending.
-    pub(super) fn test_modules(&self) -> impl Iterator<Item = PathBuf> {
+    pub fn test_modules(&self) -> impl Iterator<Item = PathBuf> {
         let folder = match self.path.ends_with("lib.rs") {
             true => self.path.with_file_name(""),
             false => self.path.with_extension(""),
@@ -75,7 +75,7 @@ impl Halves {
         names.map(move |name| folder.join(name))
     }
 
-    pub(super) fn of(path: PathBuf, text: &str) -> Self {
+    pub fn of(path: PathBuf, text: &str) -> Self {
         let blanked = lexer::blank(text);
         let (product, tests) = if is_test(&path) || path.starts_with("chaos") {
             (String::new(), blanked)
@@ -96,7 +96,7 @@ impl Halves {
 }
 
 /// Whether a name occurs as a word of its own.
-pub(crate) fn names(text: &str, word: &str) -> bool {
+pub fn names(text: &str, word: &str) -> bool {
     let is_part = |char: char| char.is_alphanumeric() || char == '_';
     text.match_indices(word).any(|(at, _)| {
         let before = text[..at].chars().next_back();

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 /// One function with a body.
 #[derive(Debug, Clone)]
-pub(super) struct Function {
+pub struct Function {
     path: PathBuf,
     /// Line of its `fn`, from 1.
     line: usize,
     name: String,
     /// Lines from `fn` to the closing brace, both included.
-    pub(super) lines: usize,
+    pub lines: usize,
 }
 
 impl fmt::Display for Function {
@@ -28,7 +28,7 @@ impl fmt::Display for Function {
 }
 
 /// Every function of a text whose comments and literals are blanked.
-pub(super) fn functions(path: &Path, blanked: &str) -> Vec<Function> {
+pub fn functions(path: &Path, blanked: &str) -> Vec<Function> {
     let mut found = Vec::new();
     let mut from = 0;
     while let Some(offset) = blanked[from..].find("fn ") {
@@ -73,7 +73,7 @@ fn body_end(blanked: &str, from: usize) -> Option<usize> {
 }
 
 /// The byte after the brace that closes the one at `open`.
-pub(super) fn block_end(blanked: &str, open: usize) -> Option<usize> {
+pub fn block_end(blanked: &str, open: usize) -> Option<usize> {
     let mut depth = 0usize;
     for (offset, byte) in blanked[open..].bytes().enumerate() {
         match byte {

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use roost_model::Limits;
 
-use super::source::{Halves, names};
-use super::tree;
+use roost_house::source::{Halves, names};
+use roost_house::tree;
 
 /// The pages, and what begins a limit on them.
 const PAGES: &[&str] = &["storage/model/src/limits.rs", "api/amqp/src/limits.rs"];
@@ -59,7 +59,7 @@ fn every_limit_is_named_in_a_test() {
     // This file names some, and is no test of any.
     let tests: Vec<_> = halves
         .iter()
-        .filter(|halves| halves.path != Path::new("tests/tests/it/house/limits.rs"))
+        .filter(|halves| halves.path != Path::new("tests/tests/it/limits/coverage.rs"))
         .collect();
     let is_tested = |limit: &str| tests.iter().any(|halves| names(&halves.tests, limit));
     let is_exempt = |limit: &str| EXEMPT.iter().any(|(name, _)| *name == limit);

@@ -2,7 +2,7 @@
 
 /// The text with everything inside comments, string and character literals replaced by spaces. Line
 /// breaks stay, so line numbers hold.
-pub(super) fn blank(text: &str) -> String {
+pub fn blank(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
     let mut at = 0;
@@ -25,7 +25,7 @@ pub(super) fn blank(text: &str) -> String {
 }
 
 /// Only the comments of the text, on their original lines.
-pub(super) fn comments(text: &str) -> String {
+pub fn comments(text: &str) -> String {
     let (bytes, mut out, mut at) = (text.as_bytes(), Vec::new(), 0);
     while at < bytes.len() {
         let piece = &bytes[at..literal_end(bytes, at).clamp(at + 1, bytes.len())];

@@ -4,26 +4,23 @@
 mod arrows;
 mod circles;
 mod citations;
-mod function;
 mod imports;
-mod lexer;
-mod limits;
 mod member;
 mod pages;
-pub(crate) mod source;
-pub(crate) mod tree;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use function::Function;
 use member::Member;
-use source::Source;
+use roost_house::function::Function;
+use roost_house::source::{self, Source};
+use roost_house::{lexer, tree};
 
 /// Floor of every crate. A crate imports only crates on a floor strictly below its own; crates on
 /// one floor never meet.
 const FLOORS: &[(&str, u8)] = &[
     ("roost-model", 0),
+    ("roost-house", 0),
     ("roost-engine", 1),
     ("roost-admin", 1),
     ("roost-partition", 2),
@@ -49,7 +46,13 @@ const FLOORS: &[(&str, u8)] = &[
 ];
 
 /// The tools of the command line and of the consumers; a library of the hub has no use for them.
-const TOOLS: &[&str] = &["roost-cli", "roost-chaos", "roost-tests", "roost-benches"];
+const TOOLS: &[&str] = &[
+    "roost-core",
+    "roost-cli",
+    "roost-chaos",
+    "roost-tests",
+    "roost-benches",
+];
 
 /// Frameworks and the only crates that may name them. A trailing `*` covers a family of crates.
 const FRAMEWORKS: &[(&str, &[&str])] = &[
