@@ -5,6 +5,7 @@ export ROOST_CACHE ?= $(HOME)/.cache/roost
 export CARGO_TARGET_DIR ?= $(ROOST_CACHE)/target
 
 NODES ?=
+ADDRESS ?=
 DATA ?= roost-data
 MINUTES ?= 10
 FAULTS ?=
@@ -12,38 +13,57 @@ OLD ?=
 T ?=
 SUITE ?= it
 SECONDS_EACH ?= 300
-CARGO := scripts/cargo.sh
+SKIP ?=
+CARGO := scripts/dev-cargo.sh
 SETUP := scripts/setup.sh
-FLAGS := --release --ignore-rust-version
+PREFLIGHT := scripts/preflight.py
+TEST := python3 -B scripts/test_runner
+CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data $(DATA)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check it test test-endpoints chaos package test-install fuzz bench fmt lint clean-data
+.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install fuzz bench fmt lint clean-data
 
 help: ## list the commands
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## install all that is missing on this machine; the other commands install what they need
 	@$(SETUP) build nodes tests servers faults
 
-build: ## build ./roost
+build: ## build a fully optimized ./roost
 	@$(SETUP) build
+	@$(PREFLIGHT) release
 	@scripts/build.sh
 
-dev: ## build and start three nodes on this machine (NODES=3 DATA=roost-data)
+dev: ## build ./roost quickly and start a cluster on this machine (NODES=3 ADDRESS=127.0.0.1 DATA=roost-data)
 	@$(SETUP) build nodes
-	@scripts/build.sh
-	@./roost dev $(if $(NODES),--nodes $(NODES)) --data $(DATA)
+	@$(PREFLIGHT) dev $(CLUSTER)
+	@scripts/build.sh --dev
+	@./roost dev $(CLUSTER)
 
-check: ## the quick part: format, lints, unit tests and the rules of the house
+check: ## format, house rules, clippy and unit tests
 	@$(SETUP) build
-	@scripts/check.sh
+	@$(PREFLIGHT) test
+	@$(TEST) quick --skip sim::stories
 
-it: ## integration tests whose names contain T=FILTER, against an unoptimized node (SUITE=it)
+unit: ## unit tests whose names contain T=FILTER
+	@$(SETUP) build
+	@$(CARGO) test --lib --bins --no-fail-fast -- $(T)
+
+it: ## integration tests whose names contain T=FILTER (SUITE=it)
 	@$(SETUP) build nodes tests servers
 	@scripts/it.sh $(SUITE) $(T)
 
-test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs
-	@scripts/test.sh
+test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs (SKIP="NAME…")
+	@$(PREFLIGHT) test
+	@$(TEST) --skip $(SKIP)
+
+test-unprivileged: ## the part of `make test` that needs neither port 443 nor test packages
+	@$(SETUP) build
+	@$(PREFLIGHT) test
+	@$(TEST) unprivileged --skip $(SKIP)
+
+test-clients: ## clients that take too long to install for `make test` (T=NAME… selects some)
+	@scripts/test-clients.sh $(T)
 
 test-endpoints: ## routes to every kind of server, also under kills; installs the servers (needs micromamba)
 	@$(SETUP) build nodes tests servers
@@ -54,9 +74,12 @@ chaos: ## break a cluster for MINUTES=10 (FAULTS=kill,pause,…; as root: networ
 	@scripts/build.sh
 	@scripts/chaos.sh --minutes $(MINUTES) $(if $(FAULTS),--faults $(FAULTS))
 
-package: ## build a Debian package and an archive with checksums into dist/
-	@$(SETUP) build
+package: ## build a Debian package and an archive with checksums into dist/, and test their binary
+	@$(SETUP) build nodes
+	@$(PREFLIGHT) release
 	@scripts/build.sh --features roost-engine/no-seeded-bugs
+	@strip roost
+	@"$$(scripts/python-env.sh)" scripts/smoke.py ./roost
 	@scripts/package.sh
 
 test-install: ## as root: install, upgrade (from OLD=BINARY), rescue and restore in Debian containers
@@ -64,8 +87,9 @@ test-install: ## as root: install, upgrade (from OLD=BINARY), rescue and restore
 	@scripts/build.sh
 	@scripts/test-install.sh roost $(OLD)
 
-fuzz: ## look for bytes that break the AMQP decoders and engine (SECONDS_EACH=300)
+fuzz: ## property tests with a random seed, and a random search in the AMQP decoders and engine (SECONDS_EACH=300)
 	@$(SETUP) build
+	PROPTEST_RNG_SEED=$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' ') $(CARGO) test --lib --no-fail-fast
 	@scripts/fuzz.sh $(SECONDS_EACH)
 
 bench: ## measure side by side with other brokers; the table goes to benches/README.md
@@ -77,7 +101,7 @@ fmt: ## format the code
 
 lint: ## clippy on everything, warnings are errors
 	@$(SETUP) build
-	@$(CARGO) clippy $(FLAGS) --workspace --all-targets -- -D warnings
+	@$(CARGO) clippy --all-targets -- -D warnings
 
 clean-data: ## delete the development cluster's data (DATA=roost-data)
 	@if [ -f "$(DATA)/dev.toml" ]; then rm -rf "$(DATA)" && echo "deleted $(DATA)"; \

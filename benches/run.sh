@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 
 export ROOST_CACHE=${ROOST_CACHE:-$HOME/.cache/roost}
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}
-scripts/cargo.sh build --release --ignore-rust-version -p roost-node -p roost-benches
+scripts/build.sh --bin roost-load
 python3 benches/side_by_side --binaries "$CARGO_TARGET_DIR/release" "$@"
 python3 -B benches/uploads.py "$CARGO_TARGET_DIR/release"
 python3 -B benches/jobs.py "$CARGO_TARGET_DIR/release"

@@ -1,23 +1,30 @@
 #!/usr/bin/env bash
-# Builds the `roost` binary and copies it into the checkout as ./roost. Arguments go to cargo.
+# Builds the `roost` binary and copies it into the checkout as ./roost.
+# scripts/build.sh [--dev] [CARGO ARGUMENT...]     --dev selects the development profile instead of the optimized one
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export ROOST_CACHE=${ROOST_CACHE:-$HOME/.cache/roost}
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}
-if [ ! -x "$CARGO_TARGET_DIR/release/roost" ]; then
-  echo "first build: RocksDB and about 550 crates, about 20 minutes on two cores; later ones compile what has changed"
+if [ "${1:-}" = --dev ]; then
+  shift
+  echo "this is the development build; use 'make build' or 'make package' for servers and measurements"
+  built=$CARGO_TARGET_DIR/debug/roost
+  build=(scripts/dev-cargo.sh build)
+else
+  built=$CARGO_TARGET_DIR/release/roost
+  # With --workspace, the binary shares its compiled dependencies with roost-chaos and roost-load.
+  build=(scripts/cargo.sh build --release --ignore-rust-version --workspace)
 fi
-start=$SECONDS
-# ntex asks for rustc 1.97 and compiles on 1.95. With --workspace dependencies get the features that the tests
-# need, too, and are not compiled again for them.
-scripts/cargo.sh build --release --ignore-rust-version --workspace --bin roost "$@"
-# A copy, because `make it` writes an unoptimized binary to cargo's path.
-if [ -L roost ] || ! cmp -s "$CARGO_TARGET_DIR/release/roost" roost; then
+if [ ! -x "$built" ]; then
+  echo "the first build compiles RocksDB and all dependencies; if it is interrupted, the next one continues"
+fi
+"${build[@]}" --bin roost "$@"
+# A copy, because other checkouts write to the same path of the cache.
+if [ -L roost ] || ! cmp -s "$built" roost; then
   rm -f roost
-  install "$CARGO_TARGET_DIR/release/roost" roost
+  install "$built" roost
 fi
-took=$((SECONDS - start))
-if [ "$took" -ge 60 ]; then
-  printf 'built ./roost in %d min %02d s\n' $((took / 60)) $((took % 60))
+if [ "$SECONDS" -ge 60 ]; then
+  printf 'built ./roost in %d min %02d s\n' $((SECONDS / 60)) $((SECONDS % 60))
 fi

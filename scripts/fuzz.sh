@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Looks for bytes that break the AMQP decoders and engine, guided by coverage. Takes the seconds for each
-# target; what it learns stays in the cache, what it finds is named and kept there too.
+# Fuzzes the AMQP decoders and engine, guided by coverage. An input that breaks one is saved in the cache.
+# scripts/fuzz.sh            a fixed number of runs from a fixed seed and the committed inputs
+# scripts/fuzz.sh SECONDS    a random search of that length for each target, on a corpus that grows in the cache
 #
 # The instruments are those of the compiler itself, so that any stable toolchain will do.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-seconds=${1:-60}
+seconds=${1:-}
 cache=${ROOST_CACHE:-$HOME/.cache/roost}/fuzz
 folder=api/amqp/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
@@ -22,11 +23,19 @@ CARGO_TARGET_DIR=$cache/target cargo build --quiet --locked --release --target "
   --manifest-path "$folder/Cargo.toml"
 
 for target in decode engine; do
-  corpus=$cache/corpus/$target
+  if [ -n "$seconds" ]; then
+    corpus=$cache/corpus/$target
+    limits=(-max_total_time="$seconds" -timeout=5)
+  else
+    corpus=$cache/seeded/$target
+    # Compared values include addresses, which differ from run to run.
+    limits=(-seed=1 -runs=100000 -reload=0 -use_cmp=0 -timeout=120)
+    rm -rf "$corpus"
+  fi
   mkdir -p "$corpus" "$cache/found"
   log=$cache/$target.log
   if ! "$cache/target/$host/release/$target" "$corpus" "$folder/seeds/$target" \
-    -max_total_time="$seconds" -max_len=4096 -timeout=5 -rss_limit_mb=1024 -print_final_stats=1 \
+    "${limits[@]}" -max_len=4096 -rss_limit_mb=1024 -print_final_stats=1 \
     -artifact_prefix="$cache/found/$target-" >"$log" 2>&1; then
     tail -n 40 "$log" >&2
     echo "error: $target breaks; $cache/found has the bytes" >&2

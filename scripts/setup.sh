@@ -3,32 +3,20 @@
 #   build   compiling
 #   nodes   a development cluster: its ports can be bound without being root
 #   tests   the SDKs and the browser that the tests drive
-#   servers the endpoints of routes that Debian has
+#   servers the endpoints of routes that Debian has; their services are neither started nor enabled
 #   faults  breaking networks and clocks
-# Quiet and quick when nothing is to be done. With --dry-run in front it only says what it would do.
+# Prints every change before it asks for a password, and nothing if there is none. --dry-run stops after printing.
 set -euo pipefail
+cd "$(dirname "$0")/.."
 
 # Debian keeps the tools of administrators where an ordinary user's PATH does not lead.
 PATH=$PATH:/usr/sbin:/sbin
-
-as_root() { # takes one line of shell
-  if [ -n "$dry_run" ]; then
-    echo "$1"
-  elif [ "$(id -u)" -eq 0 ]; then
-    sh -c "$1"
-  elif command -v sudo >/dev/null; then
-    sudo sh -c "$1"
-  else
-    echo "error: please run as root: $1" >&2
-    exit 1
-  fi
-}
 
 missing=()
 need() { # package, command...: the package is missing when the command fails
   local package=$1
   shift
-  "$@" >/dev/null 2>&1 || missing+=("$package")
+  "$@" >/dev/null 2>&1 || [[ " ${missing[*]} " == *" $package "* ]] || missing+=("$package")
 }
 has_libclang() { # bindgen loads it while RocksDB's bindings are generated
   local found
@@ -56,24 +44,7 @@ need_servers() {
   need nginx-light type -P nginx
   need libnginx-mod-stream test -e /usr/lib/nginx/modules/ngx_stream_module.so
   need pgbouncer type -P pgbouncer
-  need openssl type -P openssl
-}
-
-install_missing() {
-  if [ "${#missing[@]}" -eq 0 ]; then
-    return
-  fi
-  if ! command -v apt-get >/dev/null; then
-    echo "error: please install (Debian's names): ${missing[*]}" >&2
-    exit 1
-  fi
-  echo "installing ${missing[*]}"
-  as_root "apt-get update -q && DEBIAN_FRONTEND=noninteractive \
-apt-get install -y -q --no-install-recommends ${missing[*]}"
-  # The tests start an SSH server of their own; Debian's would open this machine to the network.
-  if [[ " ${missing[*]} " == *" openssh-server "* ]] && [ -d /run/systemd/system ]; then
-    as_root "systemctl disable --now ssh"
-  fi
+  need prometheus type -P promtool
 }
 
 check_toolchain() {
@@ -89,16 +60,31 @@ check_toolchain() {
   fi
 }
 
-open_ports() { # the SDKs dial port 443; root may bind it anyway
-  local first=443 limit=/proc/sys/net/ipv4/ip_unprivileged_port_start
-  if [ "$(id -u)" -ne 0 ] && [ "$(cat "$limit" 2>/dev/null || echo 0)" -gt "$first" ]; then
-    echo "everyone on this machine is to be able to bind ports from $first on, until the next boot"
-    as_root "echo $first >$limit"
-  fi
+port_limit=/proc/sys/net/ipv4/ip_unprivileged_port_start
+may_bind_443() { # the SDKs connect to that port
+  [ "$(id -u)" -eq 0 ] || [ "$(cat "$port_limit" 2>/dev/null || echo 0)" -le 443 ]
 }
 
-dry_run=
+explain_exclusions() {
+  for purpose in "${unprepared[@]}"; do
+    case $purpose in
+      build)
+        echo "Nothing can be built without the compiler's packages."
+        return
+        ;;
+      nodes) echo "Without port 443, 'make dev' and the tests that start a hub cannot run." ;;
+      tests) echo "Without the clients, the tests of the Node.js SDKs, the dashboard and SSH tunnels cannot run." ;;
+      servers) echo "Without the servers, the tests of routes, proxies, mosquitto's clients and alerts cannot run." ;;
+      faults) echo "Without the fault tools, the test programs nemesis and moves cannot run." ;;
+    esac
+  done
+  echo "'make test-unprivileged' runs the lints, the unit tests, the simulation and the fuzzers, which need none of this."
+  [[ " ${unprepared[*]} " == *" nodes "* ]] || echo "'python3 scripts/test_runner --skip NAME...' runs all but the named tests and programs."
+}
+
+dry_run= commands=() unprepared=()
 for argument; do
+  count=$((${#missing[@]} + ${#commands[@]}))
   case $argument in
     --dry-run) dry_run=yes ;;
     build)
@@ -109,7 +95,7 @@ for argument; do
       need python3 command -v python3
       need python3-venv python3 -c 'import ensurepip, venv'
       ;;
-    nodes) open_ports ;;
+    nodes) may_bind_443 || commands+=("echo 443 >$port_limit") ;;
     tests)
       need nodejs command -v node
       need npm command -v npm
@@ -119,11 +105,6 @@ for argument; do
       need procps type -P kill
       need xz-utils command -v xz
       need_ssh
-      # With these packages Debian starts servers, which a developer's machine is spared.
-      if [ -n "${CI:-}" ]; then
-        need_servers
-        need prometheus type -P promtool
-      fi
       ;;
     servers)
       need_servers
@@ -139,5 +120,30 @@ for argument; do
       exit 2
       ;;
   esac
+  [ $((${#missing[@]} + ${#commands[@]})) -eq "$count" ] || unprepared+=("$argument")
 done
-install_missing
+[ "${#unprepared[@]}" -gt 0 ] || exit 0
+
+echo "This machine needs changes that require root:"
+[ "${#commands[@]}" -eq 0 ] || echo "  allow all users to bind ports from 443 upward, until the next boot"
+if [ "${#missing[@]}" -gt 0 ]; then
+  echo "  install these packages, without starting or enabling their services: ${missing[*]}"
+  commands+=("scripts/install-packages.sh ${missing[*]}")
+  if ! command -v apt-get >/dev/null; then
+    echo "error: there is no apt-get; install this system's equivalents of those Debian packages" >&2
+    explain_exclusions >&2
+    exit 1
+  fi
+fi
+[ -z "$dry_run" ] || exit 0
+
+sudo=
+[ "$(id -u)" -eq 0 ] || sudo=sudo
+for command in "${commands[@]}"; do
+  if ! command -v "${sudo:-sh}" >/dev/null || ! $sudo sh -c "$command"; then
+    echo "error: the changes could not be made; run as root in $PWD:" >&2
+    printf '  %s\n' "${commands[@]}" >&2
+    explain_exclusions >&2
+    exit 1
+  fi
+done

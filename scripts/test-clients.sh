@@ -26,5 +26,4 @@ for client; do
   esac
 done
 scripts/setup.sh build nodes
-scripts/build.sh
-ROOST_BINARY=$PWD/roost scripts/cargo.sh test --release --ignore-rust-version --workspace --test it -- "${tests[@]}"
+exec scripts/it.sh it --include-ignored "${tests[@]}"

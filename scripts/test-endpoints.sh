@@ -10,9 +10,6 @@ if [ ! -x "$servers/conda/bin/minio" ] || [ ! -x "$servers/conda/bin/rabbitmq-se
   micromamba create --yes --quiet --prefix "$servers/conda" --channel conda-forge minio-server 'rabbitmq-server>=4'
 fi
 
-scripts/build.sh --test '*'
-ROOST_PYTHON=$(scripts/python-env.sh)
-ROOST_NODE_PATH=$(scripts/node-env.sh)
-export ROOST_PYTHON ROOST_NODE_PATH ROOST_BINARY=$PWD/roost ROOST_TARGETS=${ROOST_TARGETS:-all}
-PATH=$PATH:$servers/conda/bin \
-  scripts/cargo.sh test --release --ignore-rust-version --workspace --test it --test routes -- --nocapture routes:: routed_ files::object_store
+export ROOST_TARGETS=${ROOST_TARGETS:-all} PATH=$PATH:$servers/conda/bin
+scripts/it.sh it --nocapture --include-ignored routes:: routed_ files::object_store
+scripts/it.sh routes --nocapture

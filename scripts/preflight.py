@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""Checks, before a long build, for what would make the build or the start of its hub fail."""
+
+import argparse
+import errno
+import ipaddress
+import os
+import shutil
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+# For each kind of build: its folder in the target directory, and the GiB that it needs there.
+SPACE = {"dev": ("debug", 7), "test": ("debug", 20), "release": ("release", 5)}
+MIN_FREE_GIB = 1
+# MQTT, AMQP, HTTPS, the cluster and metrics.
+NODE_PORTS = (8883, 5671, 443, 7600, 9600)
+
+
+def compiler_problems() -> Iterator[str]:
+    command = ["c++", "-std=c++20", "-fsyntax-only", "-x", "c++", "-"]
+    result = subprocess.run(command, input="#include <concepts>\n", capture_output=True, text=True)
+    if result.returncode != 0:
+        yield f"c++ cannot compile C++20, which RocksDB needs; install g++ 11 or newer\n{result.stderr}".strip()
+
+
+def disk_problems(build: str) -> Iterator[str]:
+    profile, needed = SPACE[build]
+    folder = Path(os.environ["CARGO_TARGET_DIR"], profile)
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        yield f"cannot create {folder}: {error.strerror}; set ROOST_CACHE to a writable folder"
+        return
+    free = shutil.disk_usage(folder).free / 2**30
+    if free < needed:
+        built = int(subprocess.check_output(["du", "-sk", folder]).split()[0]) / 2**20
+        remaining = max(needed - built, MIN_FREE_GIB)
+        if free < remaining:
+            yield (
+                f"the disk of {folder} has {free:.1f} GiB free, and the build needs {remaining:.1f} GiB; "
+                "free some space, or set ROOST_CACHE to a folder on another disk"
+            )
+
+
+def port_problems(first: ipaddress.IPv4Address, nodes: int) -> Iterator[str]:
+    taken = []
+    for address in (str(first + node) for node in range(nodes)):
+        for port in NODE_PORTS:
+            try:
+                socket.create_server((address, port)).close()
+            except OSError as error:
+                if error.errno != errno.EADDRINUSE:
+                    yield f"cannot listen on {address}:{port}: {error.strerror}"
+                    return
+                taken.append(f"{address}:{port}")
+    if taken:
+        yield (
+            f"another process listens on {', '.join(taken)}; `ss -ltnp` shows which. "
+            "Stop it, or choose other addresses: make dev ADDRESS=127.0.1.1"
+        )
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", choices=SPACE)
+    parser.add_argument("--data", type=Path, help="the folder of the development cluster that will be started")
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--first-address", type=ipaddress.IPv4Address, default="127.0.0.1")
+    arguments = parser.parse_args()
+    problems = [*compiler_problems(), *disk_problems(arguments.build)]
+    # An existing cluster remembers its addresses, and `roost dev` checks those.
+    if arguments.data and not (arguments.data / "dev.toml").exists():
+        problems += port_problems(arguments.first_address, arguments.nodes)
+    if problems:
+        sys.exit("\n".join(f"error: {problem}" for problem in problems))
+
+
+main()

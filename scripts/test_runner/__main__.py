@@ -1,0 +1,85 @@
+"""Runs all checks and tests, cheapest first. A failure is printed at once and does not stop the other steps."""
+
+import argparse
+import os
+import shutil
+import signal
+import sys
+import time
+
+import programs
+from job import LOGS, ROOT, Job, run_all
+from report import summarize
+
+CARGO = "scripts/dev-cargo.sh"
+# Test programs wait for timers and disks much of the time, so more of them run than there are cores.
+PROGRAMS_AT_ONCE = min(len(os.sched_getaffinity(0)) + 1, 6)
+
+
+class Run:
+    def __init__(self, scope: str, skipped: list[str]) -> None:
+        self.scope = scope
+        self.excluded = dict.fromkeys(skipped, "--skip")
+        self.finished: list[Job] = []
+        self.environment = {"ROOST_BINARY": str(ROOT / "roost")}
+
+    def phase(self, title: str, jobs: list[Job], at_once: int) -> None:
+        self.finished += run_all(title, [job for job in jobs if job.name not in self.excluded], at_once)
+
+    def check_sources(self) -> None:
+        formatting = Job("format", ["cargo", "fmt", "--all", "--", "--check"])
+        self.phase("format and house rules", [formatting, Job("house", [CARGO, "test", "--test", "house"])], 2)
+
+    def check_scripts(self) -> None:
+        sdks = {
+            "ROOST_PYTHON": Job("Python SDKs", ["scripts/python-env.sh"]),
+            "ROOST_NODE_PATH": Job("npm SDKs", ["scripts/node-env.sh"]),
+        }
+        lints = [Job("scripts", ["scripts/lint-scripts.sh"]), Job("dashboard", ["scripts/dashboard.sh", "--check"])]
+        # One at a time, because they install into the same folders.
+        self.phase("Python and JavaScript", [*sdks.values(), *lints], 1)
+        self.environment |= {name: job.output.splitlines()[-1] for name, job in sdks.items() if job.passed}
+
+    def build_and_test(self) -> None:
+        clippy = Job("clippy", [CARGO, "clippy", "--all-targets", "--keep-going", "--", "-D", "warnings"])
+        options = ["--dev", "--tests", "--keep-going", "--message-format=json-render-diagnostics"]
+        build = Job("build", ["scripts/build.sh", *options])
+        self.phase("clippy and build", [clippy, build], 1)
+
+        if self.scope == "all":
+            self.excluded |= programs.unavailable()
+        jobs = [job for job in programs.from_build(build, self.environment, [*self.excluded]) if job.name != "house"]
+        if self.scope == "quick":
+            jobs = [job for job in jobs if job.name.startswith("unit ")]
+        else:
+            if self.scope == "unprivileged" or not build.passed:
+                reason = "starts a hub" if build.passed else "the build failed"
+                self.excluded |= {job.name: reason for job in jobs if not programs.is_self_contained(job)}
+            jobs += [Job("doc", [CARGO, "test", "--doc", "--no-fail-fast"]), Job("fuzz", ["scripts/fuzz.sh"])]
+        self.phase("tests", jobs, PROGRAMS_AT_ONCE)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/test_runner", description=__doc__)
+    parser.add_argument("scope", nargs="?", choices=["all", "unprivileged", "quick"], default="all")
+    parser.add_argument("--skip", nargs="*", default=[], metavar="NAME", help="a step, or a part of test names")
+    arguments = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    shutil.rmtree(LOGS, ignore_errors=True)
+    LOGS.mkdir(parents=True)
+    print(f"each step writes its output to {LOGS}")
+
+    started = time.monotonic()
+    run = Run(arguments.scope, arguments.skip)
+    run.check_sources()
+    if arguments.scope == "all":
+        run.check_scripts()
+    run.build_and_test()
+    summarize(run.finished, run.excluded, time.monotonic() - started)
+    sys.exit(0 if all(job.passed for job in run.finished) else 1)
+
+
+try:
+    main()
+except KeyboardInterrupt:
+    sys.exit("interrupted")

@@ -1,0 +1,31 @@
+"""The summary at the end of a run."""
+
+import re
+
+from job import LOGS, Job
+
+SLOWEST_SHOWN = 20
+TIMED_TEST = re.compile(r"^test (\S+).* \.\.\. \w+ <([\d.]+)s>", re.MULTILINE)
+FAILED_TEST = re.compile(r"^test (\S+).* \.\.\. FAILED", re.MULTILINE)
+PASSED_COUNT = re.compile(r"^test result: \w+\. (\d+) passed", re.MULTILINE)
+
+
+def summarize(jobs: list[Job], excluded: dict[str, str], wall: float) -> None:
+    times = [(float(time), job.name, test) for job in jobs for test, time in TIMED_TEST.findall(job.output)]
+    print("\n== slowest tests")
+    for time, program, test in sorted(times, reverse=True)[:SLOWEST_SHOWN]:
+        print(f"{time:6.0f} s  {program}: {test}")
+
+    print(f"\n== {wall / 60:.1f} min, {sum(job.cpu for job in jobs) / 60:.1f} min CPU; the logs are in {LOGS}")
+    for name, reason in excluded.items():
+        print(f"NOT RUN  {name}: {reason}")
+    failures = [
+        f"{job.name}: {test}"
+        for job in jobs
+        if not job.passed
+        for test in FAILED_TEST.findall(job.output) or [f"see {job.log.name}"]
+    ]
+    for failure in failures:
+        print(f"FAILED   {failure}")
+    passed = sum(int(count) for job in jobs for count in PASSED_COUNT.findall(job.output))
+    print(f"{passed} passed, {len(failures)} failed")
