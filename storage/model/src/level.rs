@@ -19,6 +19,7 @@ use std::fmt;
 /// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
 /// | 5 | routes, and the places of their endpoints in each partition |
 /// | 6 | documents of hubs, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
+/// | 7 | health reports of stores; blocks rebuilt from damaged replicas; the grace period of a restored hub |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -37,8 +38,10 @@ impl Level {
     pub const ROUTES: Self = Self(5);
     /// The first level with documents of hubs.
     pub const DOCUMENTS: Self = Self(6);
+    /// The first level at which nodes report the health of their stores.
+    pub const HEALTH: Self = Self(7);
     /// The highest that this release knows.
-    pub const NEWEST: Self = Self::DOCUMENTS;
+    pub const NEWEST: Self = Self::HEALTH;
 }
 
 impl Default for Level {
