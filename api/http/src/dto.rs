@@ -44,7 +44,6 @@ mod twin_document;
 mod twin_request;
 mod waiting_message;
 
-#[cfg(test)]
 pub(crate) use crate::error::ErrorBody;
 pub(crate) use authentication::AuthenticationDocument;
 pub(crate) use authentication_request::{AuthenticationRequest, Wanted};

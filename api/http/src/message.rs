@@ -7,7 +7,9 @@ mod single;
 
 use roost_model::{Event, Limits};
 
-pub(crate) use batch::{BATCH_CONTENT_TYPE, BatchItem, parse_batch};
+#[cfg(test)]
+pub(crate) use batch::BatchItem;
+pub(crate) use batch::{BATCH_CONTENT_TYPE, parse_batch};
 pub(crate) use devicebound::{describe, parse_devicebound, parse_devicebound_item};
 pub(crate) use single::parse_single;
 

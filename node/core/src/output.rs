@@ -88,7 +88,7 @@ pub struct Paint {
 
 /// A text in a colour, or plain.
 #[derive(Debug)]
-pub(crate) struct Painted<T> {
+pub struct Painted<T> {
     text: T,
     style: Option<Style>,
 }

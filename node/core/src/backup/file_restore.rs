@@ -9,6 +9,7 @@ use roost_model::file::FilePiece;
 use roost_model::{ByteSize, PartitionId, UnitId};
 
 /// Its methods block on the disk.
+#[derive(Debug)]
 pub struct FileRestore {
     storage: FileStorage,
     import: Option<Import>,

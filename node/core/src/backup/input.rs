@@ -60,7 +60,7 @@ impl InputArgs {
 ///
 /// # Errors
 /// As [`InputArgs::read`].
-pub(crate) fn read_frames(
+pub fn read_frames(
     input: impl Read,
     unusable: &str,
     progress: impl Fn(u64),

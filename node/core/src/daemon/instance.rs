@@ -26,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why the data folder cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum InstanceError {
+pub enum InstanceError {
     #[error("process {pid} already runs a node on {}; stop it first (kill {pid})", directory.display())]
     Running { directory: PathBuf, pid: u32 },
     #[error(

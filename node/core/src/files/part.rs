@@ -22,7 +22,7 @@ pub struct PartFile {
 
 /// A writer whose bytes are on disk once it is flushed.
 #[derive(Debug)]
-pub(crate) struct SyncedWriter {
+pub struct SyncedWriter {
     file: File,
     unsynced: usize,
 }

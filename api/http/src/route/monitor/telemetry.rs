@@ -6,7 +6,6 @@ use roost_actors::client::StoredEvent;
 use roost_admin::monitor::StreamPosition;
 use roost_model::{MessageSource, PartitionId, RecordError};
 use roost_monitor::{Batch, TelemetryFilter, TelemetryReader};
-use serde::Serialize;
 
 use super::merged::{self, Records};
 use super::parameters::{Parameters, named};
@@ -18,8 +17,8 @@ use crate::error::ApiError;
 use crate::respond::Answer;
 
 /// Events of all partitions, the oldest first.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg(test)]
+#[derive(Debug, serde::Serialize, utoipa::ToSchema)]
 pub(crate) struct MergedEventPage {
     events: Vec<EventDocument>,
     #[serde(flatten)]

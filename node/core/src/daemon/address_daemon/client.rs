@@ -20,7 +20,7 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Gives orders to `roost addresses`.
 #[derive(Debug)]
-pub(crate) struct AddressDaemonClient {
+pub struct AddressDaemonClient {
     /// None if the configuration allows no address.
     socket: Option<PathBuf>,
     /// The addresses of each of the node's listeners.

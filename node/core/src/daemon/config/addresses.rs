@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct AddressesConfig {
+pub struct AddressesConfig {
     /// Addresses outside of these are refused. With none, the node holds no address.
     pub networks: Vec<Network>,
     /// Where `roost addresses` takes the node's orders. It makes a second socket beside it, with `.2` appended.

@@ -11,7 +11,7 @@ pub const DEFAULT_FILES_FOLDER: &str = "files";
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct FilesConfig {
+pub struct FilesConfig {
     /// The folder for the bytes of uploaded files, which may be on a disk of its own; by default `files` in
     /// `storage.dir`. One node process at a time.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -19,7 +19,7 @@ pub struct LogConfig {
 /// How a log line looks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum LogFormat {
+pub enum LogFormat {
     /// Plain text, coloured when the output is a terminal.
     Text,
     /// One JSON object per line.
@@ -95,7 +95,7 @@ impl LogConfig {
 ///
 /// # Errors
 /// A directive is neither a level nor such a name.
-pub(crate) fn directives(filter: &str) -> Result<String, String> {
+pub fn directives(filter: &str) -> Result<String, String> {
     // Spans have commas and punctuation of their own.
     let told = if filter.contains('[') {
         filter.to_owned()

@@ -15,22 +15,22 @@ pub struct MqttSection {
     /// Addresses of MQTT without TLS, for plain devices of hubs that allow it with `mqtt.plaintext`.
     pub plaintext_listen: Vec<SocketAddr>,
     /// Unix domain socket on which the HTTPS listener hands over WebSocket byte streams.
-    pub(crate) tunnel_socket: Option<PathBuf>,
+    pub tunnel_socket: Option<PathBuf>,
     /// Threads that serve connections, 1 or more; a connection stays on one thread.
-    pub(crate) workers: usize,
+    pub workers: usize,
     /// PUBLISH packets of one connection that may wait for their acknowledgement, 1 or more.
     /// With that many waiting, the socket is not read.
-    pub(crate) max_receive: u16,
+    pub max_receive: u16,
     /// Time for the TLS handshake, and after it for CONNECT and its authentication.
     #[serde(with = "humantime_serde")]
-    pub(crate) handshake_timeout: Duration,
+    pub handshake_timeout: Duration,
     /// Connections of one worker; with that many open, new ones wait in the listen backlog.
-    pub(crate) max_connections: usize,
+    pub max_connections: usize,
     /// TLS handshakes that one worker runs at the same time.
-    pub(crate) max_handshakes: usize,
+    pub max_handshakes: usize,
     /// Time that open connections get to hand over what they have read when the node stops.
     #[serde(with = "humantime_serde")]
-    pub(crate) shutdown_timeout: Duration,
+    pub shutdown_timeout: Duration,
 }
 
 impl MqttSection {
