@@ -1,0 +1,19 @@
+//! Uses every released public Rust item, so a breaking change is a compile error in this program.
+//!
+//! Fix such an error in the library, not in the record. See `tests/released/README.md`.
+
+#![recursion_limit = "256"]
+
+mod helpers;
+mod new_types;
+
+mod release_36eda4f {
+    #![allow(warnings, clippy::all, reason = "generated code")]
+
+    use crate::helpers::*;
+
+    include!("../../released/36eda4f/surface.rs.in");
+}
+
+#[test]
+fn code_written_against_a_release_still_compiles() {}

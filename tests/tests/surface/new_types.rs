@@ -1,0 +1,121 @@
+//! New public types must be able to grow, because an exhaustive type is frozen once it is released.
+
+use std::collections::BTreeMap;
+
+use roost_house::{lexer, tree};
+
+/// Folders whose crates have no stable API.
+const INTERNAL: [&str; 4] = ["api/amqp/fuzz", "benches", "node", "tests"];
+/// One line for each released exhaustive type. Only names are compared, so a type may move to another file.
+const RELEASED: &str = include_str!("../../released/36eda4f/exhaustive.txt");
+
+#[test]
+fn new_public_enums_and_structs_are_non_exhaustive() {
+    let mut files_by_name: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for path in tree::rust_files() {
+        let is_internal = INTERNAL.iter().any(|folder| path.starts_with(folder));
+        if is_internal || !path.iter().any(|part| part == "src") {
+            continue;
+        }
+        let source = std::fs::read_to_string(tree::root().join(&path)).unwrap();
+        for name in exhaustive_types(&source) {
+            files_by_name.entry(name).or_default().push(path.clone());
+        }
+    }
+    assert!(files_by_name.contains_key("Command"), "the scan is broken");
+    files_by_name
+        .retain(|name, files| files.len() > RELEASED.lines().filter(|line| line == name).count());
+    assert!(
+        files_by_name.is_empty(),
+        "these new public types need #[non_exhaustive], a private field or pub(crate): {files_by_name:#?}"
+    );
+}
+
+/// Returns the public enums, and public structs without a private field, that lack `#[non_exhaustive]`.
+///
+/// The `unreachable_pub` lint ensures that every `pub` type is reachable from other crates.
+fn exhaustive_types(source: &str) -> Vec<String> {
+    // Without arrows, angle brackets are balanced.
+    let code = lexer::blank(source).replace("->", "  ");
+    let mut names = Vec::new();
+    for keyword in ["pub enum ", "pub struct "] {
+        for (start, _) in code.match_indices(keyword) {
+            let attributes = code[..start].rsplit([';', '{', '}']).next();
+            let is_open = attributes.is_some_and(|text| text.contains("#[non_exhaustive]"));
+            let declaration = &code[start + keyword.len()..];
+            // Empty for `$name` in a macro's definition.
+            let name: String = declaration
+                .chars()
+                .take_while(|c| c.is_alphanumeric() || *c == '_')
+                .collect();
+            if !is_open
+                && !name.is_empty()
+                && (keyword == "pub enum " || !has_private_field(declaration))
+            {
+                names.push(name);
+            }
+        }
+    }
+    names
+}
+
+/// `declaration` starts at the name of a struct, and may continue past its end.
+fn has_private_field(declaration: &str) -> bool {
+    // The field list without the contents of nested brackets.
+    let mut fields = String::new();
+    let mut brackets = Vec::new();
+    for character in declaration.chars() {
+        if matches!(brackets[..], ['{' | '(']) && !")}".contains(character) {
+            fields.push(character);
+        }
+        match (character, &brackets[..]) {
+            (';', []) | ('}', ['{']) => break,
+            // The AMQP codec's macro syntax, `pub struct Open = OPEN { … }`, makes all fields public.
+            ('=', []) => return false,
+            ('{', []) => {
+                // Earlier parentheses belonged to a `where` clause.
+                fields.clear();
+                brackets.push(character);
+            }
+            // A shift or comparison in an array length or attribute.
+            ('<' | '>', open) if open.contains(&'[') => {}
+            ('{' | '(' | '[' | '<', _) => brackets.push(character),
+            ('}' | ')' | ']' | '>', _) => drop(brackets.pop()),
+            _ => {}
+        }
+    }
+    let fields = fields.replace("#[", "");
+    let mut first_words = fields
+        .split(',')
+        .filter_map(|field| field.split_whitespace().next());
+    first_words.any(|word| word != "pub")
+}
+
+#[test]
+fn the_scan_finds_types_that_cannot_grow() {
+    for source in [
+        "pub enum A { B }",
+        "pub struct A;",
+        "pub struct A = DESCRIPTOR { b: u8 }",
+        "pub struct A(pub u8, pub (u8, u8));",
+        "pub struct A<T, U> { #[serde(default, flatten)] pub b: Map<T, U>, }",
+        "pub struct A<F> where F: Fn(u8) -> u8 { pub b: F, pub c: [u8; 1 << 2] }",
+        "#[non_exhaustive] pub struct B; /* #[non_exhaustive] */ pub enum A {}",
+    ] {
+        assert_eq!(exhaustive_types(source), ["A"], "{source}");
+    }
+}
+
+#[test]
+fn the_scan_accepts_types_that_can_grow() {
+    for source in [
+        "#[non_exhaustive]\n#[error(\"{0};\")]\npub enum A { B }",
+        "pub(crate) enum A { B }",
+        "pub struct A([u8; 4]);",
+        "pub struct A(pub u8, ());",
+        "pub struct A { pub b: fn() -> u8, pub(crate) c: u8 }",
+        "pub struct A { pub b: [u8; 1 << 2], public: u8 }",
+    ] {
+        assert!(exhaustive_types(source).is_empty(), "{source}");
+    }
+}
