@@ -6,6 +6,7 @@
 
 mod commands;
 mod document;
+mod fleet;
 mod offered;
 mod stored;
 
@@ -15,9 +16,10 @@ use std::path::PathBuf;
 use crate::house::tree;
 
 /// The releases whose data and programs count, with the address at which the hub in their data listens.
-const RELEASES: [(&str, Ipv4Addr); 2] = [
+const RELEASES: [(&str, Ipv4Addr); 3] = [
     ("ec11c7d", Ipv4Addr::new(127, 0, 61, 1)),
     ("01e7586", Ipv4Addr::new(127, 0, 62, 1)),
+    ("36eda4f", Ipv4Addr::new(127, 0, 63, 1)),
 ];
 
 fn folder(release: &str) -> PathBuf {

@@ -43,13 +43,27 @@ fn offered() -> BTreeSet<String> {
     let read = |page: &str| fs::read_to_string(tree::root().join("docs").join(page)).unwrap();
     let mut offered = BTreeSet::new();
     commands::list(&mut Vec::new(), &mut offered);
-    // Other tests hold both pages against the code.
+    // Other tests check these pages against the code.
     let api = serde_json::from_str(&read("openapi.json")).unwrap();
     document::list(&api, &mut offered);
     for line in read("reference/metrics.md").lines() {
         metric(line, &mut offered);
     }
+    node_settings(&read("reference/node-settings.md"), &mut offered);
     offered
+}
+
+/// Adds the keys of the generated reference page. Hub settings and limits are fields of `/admin/hub`.
+fn node_settings(page: &str, offered: &mut BTreeSet<String>) {
+    let mut section = "";
+    for line in page.lines() {
+        let quoted = line.split('`').nth(1).unwrap_or_default();
+        if line.starts_with("## ") {
+            section = quoted.trim_matches(['[', ']']);
+        } else if line.starts_with("| `") {
+            offered.insert(format!("setting {section}.{quoted}"));
+        }
+    }
 }
 
 /// A row of the page's tables: name, type, unit, labels, meaning.

@@ -8,10 +8,12 @@ use reqwest::Method;
 use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
 use serde_json::{Map, Value, json};
 
-use super::{RELEASES, folder};
+use super::{RELEASES, fleet, folder};
 
 /// The entry for the devices of a second hub, in releases that have several.
 const SECOND_HUB: &str = "hub b.local";
+/// An entry that only the data of 0.3 and later has.
+const PROVISIONING: &str = "provisioning";
 /// What a hub says of the present, not of what it has stored.
 const PRESENT: [&str; 3] = [
     "connectionState",
@@ -32,6 +34,14 @@ async fn all_that_a_release_stored_is_there_and_the_same() {
             serde_json::from_slice(&fs::read(copy.0.join("stored.json")).unwrap()).unwrap();
         if then.contains_key(SECOND_HUB) {
             now.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));
+        }
+        if then.contains_key(PROVISIONING) {
+            for command in ["hub ceiling b.local", "cluster healing"] {
+                let output = roost(&copy.path(), &format!("{command} --json"));
+                now.insert(command.to_owned(), serde_json::from_slice(&output).unwrap());
+            }
+            now.extend(fleet::read(&hub, cluster.file()).await.unwrap());
+            roost(&copy.path(), "backup verify ../first-hub.backup");
         }
         let mut lost = Vec::new();
         compare("", &Value::Object(then), &Value::Object(now), &mut lost);
@@ -176,15 +186,22 @@ async fn found_by_tag(hub: &ServiceClient) -> anyhow::Result<Value> {
     Ok(json!(names))
 }
 
+/// Runs a command in the folder of a development cluster, and returns its output.
+fn roost(data: &Path, arguments: &str) -> Vec<u8> {
+    let output = Command::new(roost_binary().unwrap().canonicalize().unwrap())
+        .args(arguments.split(' '))
+        .env("ROOST_DATA", data)
+        .current_dir(data)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "roost {arguments}: {output:?}");
+    output.stdout
+}
+
 /// The lines of `roost export`, ordered by id.
 fn export_of_second_hub(data: &Path) -> Value {
-    let mut export = Command::new(roost_binary().unwrap());
-    export
-        .args(["export", "-", "--hub", "b.local"])
-        .env("ROOST_DATA", data);
-    let output = export.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let lines = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    let output = roost(data, "export - --hub b.local");
+    let lines = serde_json::Deserializer::from_slice(&output).into_iter();
     let mut lines: Vec<Value> = lines.map(Result::unwrap).collect();
     lines.sort_by_key(|line| line["id"].to_string());
     Value::Array(lines)
