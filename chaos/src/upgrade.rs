@@ -8,6 +8,8 @@
 //! After each step everything is as before and all replicas are equal; in the end each promise is held against what
 //! everybody noted, as in [`mixed`](crate::mixed). If the earlier release has them, the cluster has two hubs with routes,
 //! and every acknowledged message must arrive at their endpoints.
+//!
+//! If both releases have the same level, `roost cluster upgrade` must change nothing, and a rollback stays possible.
 
 mod plan;
 mod report;
@@ -27,7 +29,7 @@ use story::{Checks, Story};
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut story = Story::start(plan, Checks::Thorough).await?;
     story.upgrades(1).await?;
-    story.cannot_finish(1).await?;
+    story.tries_to_finish(1).await?;
     story.needs_copies(2, 1).await?;
     story.needs_copies(1, 2).await?;
     story.goes_back(1).await?;
@@ -36,8 +38,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
         story.goes_back(node).await?;
     }
     story.all_are_upgraded().await?;
-    story.finishes().await?;
-    story.cannot_go_back(3).await?;
+    story.finishes_and_tries_rollback(3).await?;
     story.end().await
 }
 
@@ -48,12 +49,11 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
 pub async fn run_short(plan: &Plan) -> anyhow::Result<Report> {
     let mut story = Story::start(plan, Checks::Quick).await?;
     story.upgrades(1).await?;
-    story.cannot_finish(1).await?;
+    story.tries_to_finish(1).await?;
     story.needs_copies(2, 1).await?;
     story.needs_copies(1, 2).await?;
     story.goes_back(1).await?;
     story.all_are_upgraded().await?;
-    story.finishes().await?;
-    story.cannot_go_back(3).await?;
+    story.finishes_and_tries_rollback(3).await?;
     story.end().await
 }

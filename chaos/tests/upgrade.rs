@@ -2,24 +2,24 @@
 //! lost on the way there, back and there again, and replicas stay equal.
 //!
 //! The tests need the released binaries (see [`Release::released`]), so they run only with `--ignored`. `make test`
-//! passes that where the binaries are.
+//! selects `newest_release`, and `make chaos` selects `older_release`.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
-use std::net::Ipv4Addr;
 use std::path::Path;
 
-use roost_chaos::harness::Release;
+use roost_chaos::harness::{Release, loopback_network};
 use roost_chaos::publish;
 use roost_chaos::upgrade::{self, Plan, Report};
 
-async fn upgrade_from(commit: &str, first_address: Ipv4Addr) -> Report {
+async fn upgrade_from(commit: &str) -> Report {
+    let name = format!("upgrade-{commit}");
     let plan = Plan {
         earlier: Release::released(commit).unwrap(),
         devices: 3,
         publishers: 6,
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("upgrade-{commit}")),
-        first_address,
+        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(&name),
+        first_address: loopback_network(&name),
     };
     let report = upgrade::run_short(&plan).await.unwrap();
     publish(&report);
@@ -30,6 +30,7 @@ async fn upgrade_from(commit: &str, first_address: Ipv4Addr) -> Report {
         broken.len(),
         broken.join("\n")
     );
+    // The load runs until these counts are reached, so a shortfall means that the audit missed operations.
     let evidence = &report.work.evidence;
     for (what, seen, enough) in [
         ("changes of twins", evidence.changes, 200),
@@ -37,24 +38,33 @@ async fn upgrade_from(commit: &str, first_address: Ipv4Addr) -> Report {
         ("replicas", evidence.replicas, 18),
         ("telemetry", report.work.telemetry.acked, 1000),
     ] {
-        assert!(seen >= enough, "too little to tell anything: {seen} {what}");
+        assert!(seen >= enough, "audited only {seen} of {enough} {what}");
     }
     report
 }
 
+fn assert_routes_delivered(report: &Report) {
+    let arrived: Vec<usize> = report.deliveries.iter().map(|one| one.arrived).collect();
+    assert!(
+        arrived.len() == 3 && arrived.iter().all(|events| *events >= 200),
+        "expected at least 200 events at each of three endpoints, found {arrived:?}"
+    );
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of release 0.1"]
-async fn nodes_of_0_1_are_upgraded_one_by_one_and_can_go_back_until_the_upgrade_is_finished() {
-    upgrade_from("ec11c7d", Ipv4Addr::new(127, 0, 23, 1)).await;
+#[ignore = "needs the binary of release 0.3"]
+async fn a_rolling_upgrade_from_the_newest_release_loses_nothing() {
+    assert_routes_delivered(&upgrade_from("36eda4f").await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binary of release 0.2"]
-async fn nodes_of_0_2_with_two_hubs_are_upgraded_one_by_one_and_their_routes_lose_nothing() {
-    let report = upgrade_from("01e7586", Ipv4Addr::new(127, 0, 23, 11)).await;
-    let arrived: Vec<usize> = report.deliveries.iter().map(|one| one.arrived).collect();
-    assert!(
-        arrived.len() == 3 && arrived.iter().all(|events| *events >= 200),
-        "too little to tell anything: {arrived:?} events at the endpoints"
-    );
+async fn a_rolling_upgrade_from_older_release_0_2_loses_nothing() {
+    assert_routes_delivered(&upgrade_from("01e7586").await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of release 0.1"]
+async fn a_rolling_upgrade_from_older_release_0_1_loses_nothing() {
+    upgrade_from("ec11c7d").await;
 }

@@ -15,6 +15,8 @@ const SECOND_HUB: &str = "second.example.com";
 /// Devices of the second hub, and the messages that each sends in a second.
 const DEVICES: u64 = 3;
 const RATE: u32 = 10;
+/// The second hub's load runs until this many messages are acknowledged.
+const MIN_ACKED: u64 = 200;
 const JSON: [(&str, &str); 2] = [("$.ct", "application/json"), ("$.ce", "utf-8")];
 
 /// The routes of both hubs, and the load of the second one.
@@ -82,6 +84,7 @@ impl Routed {
 
     /// Holds what the endpoints have against what was acknowledged; `journals` are those of the first hub's devices.
     pub(super) async fn finish(self, journals: &[Journal]) -> anyhow::Result<Vec<Delivery>> {
+        self.load.until_acked(MIN_ACKED).await?;
         let of_second = self.load.finish().await;
         let mut deliveries = self.first.audit(journals, with_json_body).await?;
         deliveries.extend(self.second.audit(&of_second, Ok).await?);

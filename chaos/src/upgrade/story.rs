@@ -5,6 +5,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use roost_model::Level;
 use tokio::time::Instant;
 
 use super::routed::Routed;
@@ -13,13 +14,13 @@ use crate::harness::{
     ClusterStatus, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place, Release, Signal, until,
 };
 use crate::load::Pace;
-use crate::mixed::{Excuse, Hands, LIMITS, Work, settled};
+use crate::mixed::{Evidence, Excuse, Hands, LIMITS, Work, settled};
 
 pub(super) const NODES: u64 = 3;
 /// Messages per second of one who only sends telemetry.
 const RATE: u32 = 20;
 /// For what must happen; a machine that compiles next to it takes longer.
-pub(super) const PATIENCE: Patience = Patience::seconds(90);
+pub(super) const PATIENCE: Patience = Patience::seconds(180);
 /// A connection may break a moment after what broke it.
 const GRACE: Duration = Duration::from_secs(2);
 /// The hub's error for a partition that changes too fast to be compared.
@@ -28,6 +29,10 @@ const BUSY: &str = "were never at the same entry";
 const COPIES: &str = "roost_raft_snapshots_sent_total";
 /// How often a node is killed until its copies come from the intended node.
 const COPY_ATTEMPTS: usize = 3;
+/// The load runs until it has reached these counts, however slow the nodes are.
+const MIN_TWIN_CHANGES_PER_DEVICE: u64 = 70;
+const MIN_FEEDBACK_PER_DEVICE: u64 = 17;
+const MIN_ACKED_PER_PUBLISHER: u64 = 170;
 
 /// How much is checked between the steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +48,7 @@ pub(super) enum Checks {
 pub(super) struct Story {
     fleet: Fleet,
     checks: Checks,
+    hands: Hands,
     work: Work,
     /// None if the earlier release has no routes.
     routed: Option<Routed>,
@@ -103,6 +109,7 @@ impl Story {
         Ok(Self {
             fleet,
             checks,
+            hands,
             work,
             routed,
             earlier: plan.earlier.clone(),
@@ -161,9 +168,12 @@ impl Story {
 
     /// A leader is killed, and starts again when a partition that node `from` leads has purged what it lacks.
     async fn returns_too_late(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
-        let status = self.fleet.service(node)?.cluster().await?;
-        let leads = status.partitions.iter().any(|one| one.leader == Some(node));
-        ensure!(leads, "node {node} leads nothing");
+        let leads =
+            |status: &ClusterStatus| status.partitions.iter().any(|one| one.leader == Some(node));
+        let service = self.fleet.service(node)?;
+        service
+            .until_led("a leader on the node to kill", PATIENCE, leads)
+            .await?;
         let begin = Instant::now();
         self.fleet.kill(node)?;
         let ends = self.log_ends(node).await?;
@@ -215,8 +225,44 @@ impl Story {
         .await
     }
 
+    /// Runs `roost cluster upgrade` while some nodes still run the earlier release.
+    pub(super) async fn tries_to_finish(&mut self, via: u64) -> anyhow::Result<()> {
+        if self.is_at_newest_level(via).await? {
+            self.finishing_changes_nothing(via).await
+        } else {
+            self.cannot_finish(via).await
+        }
+    }
+
+    /// Finishes the upgrade and restarts `node` with the earlier release, which must fail only if the level rose.
+    pub(super) async fn finishes_and_tries_rollback(&mut self, node: u64) -> anyhow::Result<()> {
+        if self.is_at_newest_level(1).await? {
+            self.finishing_changes_nothing(1).await?;
+            self.goes_back(node).await
+        } else {
+            self.finishes().await?;
+            self.cannot_go_back(node).await
+        }
+    }
+
+    async fn is_at_newest_level(&self, via: u64) -> anyhow::Result<bool> {
+        let status = self.fleet.service(via)?.cluster().await?;
+        Ok(status.level == Some(Level::NEWEST.0))
+    }
+
+    async fn finishing_changes_nothing(&mut self, via: u64) -> anyhow::Result<()> {
+        let begin = Instant::now();
+        self.fleet
+            .operator(via)
+            .run(&["cluster", "upgrade"])
+            .await?;
+        ensure!(self.is_at_newest_level(via).await?, "the level has changed");
+        let what = format!("the cluster stays at level {}", Level::NEWEST);
+        self.ends(what, &[], begin).await
+    }
+
     /// `roost cluster upgrade` is refused as long as somebody runs the earlier release.
-    pub(super) async fn cannot_finish(&mut self, via: u64) -> anyhow::Result<()> {
+    async fn cannot_finish(&mut self, via: u64) -> anyhow::Result<()> {
         let begin = Instant::now();
         let operator = self.fleet.operator(via);
         let refused = operator.run(&["cluster", "upgrade"]).await;
@@ -233,7 +279,7 @@ impl Story {
     }
 
     /// `roost cluster upgrade` is done when all nodes run the new release.
-    pub(super) async fn finishes(&mut self) -> anyhow::Result<()> {
+    async fn finishes(&mut self) -> anyhow::Result<()> {
         let begin = Instant::now();
         let before = self.fleet.service(1)?.cluster().await?.level;
         let told = self.fleet.operator(1).run(&["cluster", "upgrade"]).await?;
@@ -248,7 +294,7 @@ impl Story {
     }
 
     /// The earlier release refuses the data of a finished upgrade. The node goes on with it by the new one.
-    pub(super) async fn cannot_go_back(&mut self, node: u64) -> anyhow::Result<()> {
+    async fn cannot_go_back(&mut self, node: u64) -> anyhow::Result<()> {
         let begin = Instant::now();
         self.stops(node).await?;
         self.fleet.install(node, &self.earlier);
@@ -269,6 +315,13 @@ impl Story {
 
     /// Lets everybody come to the end, and holds every promise against what they noted.
     pub(super) async fn end(self) -> anyhow::Result<Report> {
+        let minimum = Evidence {
+            changes: MIN_TWIN_CHANGES_PER_DEVICE * self.hands.devices as u64,
+            feedback: MIN_FEEDBACK_PER_DEVICE * self.hands.devices as u64,
+            ..Evidence::default()
+        };
+        let min_acked = MIN_ACKED_PER_PUBLISHER * self.hands.publishers as u64;
+        self.work.until_covered(&minimum, min_acked).await?;
         self.settles().await?;
         let mut work = self
             .work
