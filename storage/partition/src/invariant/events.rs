@@ -1,13 +1,15 @@
 //! Events lie without gaps, in the order of time, and in the order in which sessions sent them.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use roost_model::plain::{Publish, is_plain};
-use roost_model::{ConnectionEpoch, StoredBatch, Timestamp};
+use roost_model::plain::Publish;
+use roost_model::{ConnectionEpoch, Record, StoredBatch, Timestamp};
 
 use super::Findings;
 use crate::error::PartitionError;
 use crate::reader::Reader;
+use crate::table::entry::RefusedRecords;
 use crate::table::event;
 
 pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
@@ -30,7 +32,7 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
         time = header.enqueued_at;
         bytes += batch.records.len() as u64;
         if !event::is_gap(&batch) {
-            order(&batch, &mut sent, found)?;
+            order(reader, &batch, &mut sent, found)?;
         }
     }
     found.require(at == row.next, "events reach to the end", || {
@@ -53,8 +55,11 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
             .get(&state.epoch)
             .copied()
             .unwrap_or(state.last_sequence);
+        let missing = last + 1..state.last_sequence + 1;
+        let refused = reader.refused_records(&identity)?;
         found.require(
-            last == state.last_sequence || (last < state.last_sequence && is_plain(state.protocol)),
+            last == state.last_sequence
+                || refused.is_some_and(|refused| covers(refused, state.epoch, &missing)),
             "a session knows its progress",
             || format!("{identity}: {last} but {}", state.last_sequence),
         );
@@ -62,9 +67,9 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
     Ok(())
 }
 
-/// Every session's numbers are consecutive. Those of a plain MQTT session may have gaps: a publish that is refused at
-/// the limit of retained messages uses up its number.
+/// Checks that each session's sequence numbers are consecutive, except for those of refused retained publishes.
 fn order(
+    reader: &Reader,
     batch: &StoredBatch,
     sent: &mut BTreeMap<ConnectionEpoch, u64>,
     found: &mut Findings,
@@ -75,13 +80,52 @@ fn order(
             continue;
         }
         let before = sent.insert(record.epoch(), record.sequence());
-        let follows = before.is_none_or(|before| {
-            before + 1 == record.sequence()
-                || (before < record.sequence() && Publish::of(&record).is_some())
-        });
+        let follows = match before {
+            Some(before) if before + 1 < record.sequence() => {
+                is_gap_allowed(reader, &record, &(before + 1..record.sequence()))?
+            }
+            Some(before) => before + 1 == record.sequence(),
+            None => true,
+        };
         found.require(follows, "a session's events are in order", || {
             format!("event {sequence}: {} after {before:?}", record.sequence())
         });
     }
     Ok(())
+}
+
+/// Whether refused retained publishes can account for the sequence numbers that are missing before `record`.
+///
+/// A gap cannot be verified, and is allowed, once the stored refusals were overwritten by a later session or deleted with
+/// the identity.
+fn is_gap_allowed(
+    reader: &Reader,
+    record: &Record,
+    missing: &Range<u64>,
+) -> Result<bool, PartitionError> {
+    if Publish::of(record).is_none() {
+        return Ok(false);
+    }
+    let identity = record
+        .identity()
+        .map_err(|error| PartitionError::row("event", error))?;
+    if let Some(refused) = reader.refused_records(&identity)? {
+        return Ok(refused.epoch > record.epoch() || covers(refused, record.epoch(), missing));
+    }
+    if reader
+        .session(&identity)
+        .is_some_and(|session| session.epoch == record.epoch())
+    {
+        return Ok(false);
+    }
+    let current = reader.identity(&identity)?;
+    Ok(current.is_none_or(|current| current.generation != record.generation()))
+}
+
+/// Whether `missing` lies between the first and the last refusal of the session with this epoch.
+fn covers(refused: RefusedRecords, epoch: ConnectionEpoch, missing: &Range<u64>) -> bool {
+    refused.epoch == epoch
+        && !missing.is_empty()
+        && refused.first <= missing.start
+        && missing.end <= refused.last + 1
 }

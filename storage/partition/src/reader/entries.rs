@@ -10,7 +10,7 @@ use super::Reader;
 use crate::error::PartitionError;
 use crate::history;
 use crate::table::PARTITION;
-use crate::table::entry::{self, ChildIndex};
+use crate::table::entry::{self, ChildIndex, RefusedRecords};
 
 /// A list ends with the entry that takes it past this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
@@ -105,6 +105,14 @@ impl Reader {
         }
         connections.reverse();
         Ok(Some(connections))
+    }
+
+    /// The range of retained publishes that were refused in the identity's latest session that had any refused.
+    pub(crate) fn refused_records(
+        &self,
+        identity: &Identity,
+    ) -> Result<Option<RefusedRecords>, PartitionError> {
+        self.own_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity))
     }
 
     fn own_entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {

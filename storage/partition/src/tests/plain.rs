@@ -1,4 +1,5 @@
 use bytes::{Bytes, BytesMut};
+use roost_engine::Batch;
 use roost_model::history::{ConnectionEnd, KEPT_CONNECTIONS};
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::plain::{self, Login, PasswordHash, Publish, RetainedLimits};
@@ -6,10 +7,12 @@ use roost_model::{
     ConnectionEpoch, Generation, Grant, MessageSource, NodeId, Origin, Precondition, encode_record,
 };
 
-use super::support::{Replica, SAS, attach, create, edge, id, update};
+use super::support::{GROUP, Replica, SAS, attach, create, edge, id, update};
+use crate::table::entry::{self, RefusedRecords};
+use crate::table::prefix::Prefix;
 use crate::{
     AppendRejection, Connect, DeleteIdentity, DetachReason, EntryCommand, Outcome, Rejection,
-    SetLogin, UpdateIdentity,
+    SetLogin, UpdateIdentity, invariant, table,
 };
 
 fn connect(
@@ -106,6 +109,45 @@ fn a_record_past_the_retained_limit_is_never_acknowledged_and_uses_up_its_number
         (vec!["1".into(), "3".into()], vec!["a".into()])
     );
     other.assert_sound();
+}
+
+#[test]
+fn a_missing_publish_that_was_not_refused_violates_the_invariants() {
+    const ORDER: &str = "a session's events are in order";
+    const PROGRESS: &str = "a session knows its progress";
+    let mut replica = Replica::new();
+    replica.create("dev");
+    replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
+        topics: 1,
+        bytes: 1000,
+    }));
+    let epoch = connect(&mut replica, "dev", |_| {});
+    // Publishes 2, 3 and 5 are refused.
+    for (sequence, topic) in (1..).zip(["a", "b", "b", "a", "b"]) {
+        replica.append(&[record("dev", epoch, sequence, retained(topic, "x"))]);
+    }
+    replica.assert_sound();
+
+    // With fewer refusals on record, the same gaps are lost publishes.
+    let key = entry::key_of_identity(Keyspace::RetainedRefusal, &id("dev"));
+    let key = Prefix::new(GROUP, 0).key(&entry::tail(&key));
+    for (refused, expected) in [
+        (Some((3, 5)), &[ORDER][..]),
+        (Some((2, 3)), &[PROGRESS]),
+        (None, &[ORDER, PROGRESS]),
+    ] {
+        let mut batch = Batch::default();
+        if let Some((first, last)) = refused {
+            let row = entry::encode_own(&RefusedRecords { epoch, first, last });
+            batch.put(table::PARTITION, &key, &row);
+        } else {
+            batch.delete(table::PARTITION, &key);
+        }
+        replica.store.write(batch).unwrap();
+        let violations = invariant::check(&replica.reader()).unwrap();
+        let rules = Vec::from_iter(violations.iter().map(|violation| violation.rule));
+        assert_eq!(rules, expected, "{refused:?}");
+    }
 }
 
 #[test]
