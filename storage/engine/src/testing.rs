@@ -9,9 +9,10 @@ use tempfile::TempDir;
 
 const DIR: &str = "ROOST_ENGINE_TEST_DIR";
 
-/// The directory to work in, if this process is the child that [`child`] started.
-pub(crate) fn child_dir() -> Option<PathBuf> {
-    std::env::var_os(DIR).map(PathBuf::from)
+/// The directory of the child process that [`child`] started.
+pub(crate) fn child_dir() -> PathBuf {
+    let dir = std::env::var_os(DIR).expect("only its parent test can run this test");
+    dir.into()
 }
 
 /// This test binary, set to run one test as a child.
@@ -109,7 +110,13 @@ pub(crate) fn flipped_bits(
 
 fn as_child(command: &mut Command, test: &str, dir: &Path) {
     command
-        .args([test, "--exact", "--nocapture", "--test-threads=1"])
+        .args([
+            test,
+            "--ignored",
+            "--exact",
+            "--nocapture",
+            "--test-threads=1",
+        ])
         .env(DIR, dir)
         .stdout(Stdio::piped())
         .stderr(Stdio::null());

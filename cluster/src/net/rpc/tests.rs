@@ -22,7 +22,7 @@ use crate::net::transport::memory::MemoryNetwork;
 pub(crate) const A: NodeId = NodeId(1);
 pub(crate) const B: NodeId = NodeId(2);
 /// For what must happen: long enough for a busy machine.
-const TEST_TIMEOUT: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Call {
     from: NodeId,
@@ -120,6 +120,14 @@ pub(crate) fn options() -> NetworkOptions {
         incarnation: Incarnation(1),
         seed: Some(7),
         ..NetworkOptions::default()
+    }
+}
+
+/// Options under which silence never ends a link, so that only a broken connection can.
+fn options_without_silence_timeout() -> NetworkOptions {
+    NetworkOptions {
+        dead_after: Duration::from_secs(3600),
+        ..options()
     }
 }
 

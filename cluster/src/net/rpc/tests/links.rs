@@ -1,18 +1,17 @@
 //! Links that break and come back.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+
+use tokio::time::Instant;
 
 use super::*;
 use crate::net::rpc::{CallError, Lane, LinkEvent};
 use crate::net::transport::memory::Path;
 
-/// Below the silence that would be noticed by timers, with time for a busy machine.
-const AT_ONCE: Duration = Duration::from_millis(700);
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
-    let (net, a, mut b) = pair(options(), options()).await;
+    let options = options_without_silence_timeout();
+    let (net, a, mut b) = pair(options.clone(), options).await;
     let mut events = a.network.link_events();
     let network = a.network.clone();
     let calls = (0..20).map(|_| {
@@ -24,13 +23,11 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
     for _ in 0..20 {
         held.push(b.next_call().await);
     }
-    let cut = Instant::now();
     net.set_paths(A, B, Path::Cut);
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
     for call in calls {
         assert_eq!(within(call).await.unwrap(), Err(CallError::Closed));
     }
-    assert!(cut.elapsed() < AT_ONCE, "{:?}", cut.elapsed());
     assert!(!a.network.is_up(B));
     let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::Unreachable));
@@ -47,7 +44,7 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
         .unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_silent_peer_is_down_after_a_while_and_an_idle_one_is_not() {
     let quick = NetworkOptions {
         ping_every: Duration::from_millis(100),

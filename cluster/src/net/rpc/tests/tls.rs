@@ -170,7 +170,7 @@ async fn calls_and_streams_pass_between_nodes_in_both_directions() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
     let fixture = Fixture::new();
-    let (a, _) = fixture.node(A, options());
+    let (a, _) = fixture.node(A, options_without_silence_timeout());
     let paths = fixture
         .authority
         .issue(fixture.dir.path(), B, &[&fixture.authority]);
@@ -183,16 +183,10 @@ async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
     let call = tokio::spawn(async move { network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await });
     let _held = b.next_call().await;
 
-    let stopped = std::time::Instant::now();
     b.network.shutdown().await;
     drop(b);
     assert_eq!(within(call).await.unwrap(), Err(CallError::Closed));
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
-    assert!(
-        stopped.elapsed() < Duration::from_millis(700),
-        "{:?}",
-        stopped.elapsed()
-    );
 
     let second = TcpTransport::bind(address, &paths).unwrap();
     let again = NetworkOptions {

@@ -178,8 +178,9 @@ fn a_missing_page_before_the_last_write_is_an_error() {
 
 /// The child: has the log open until it is killed.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn child_that_has_the_log_open() {
-    let Some(dir) = child_dir() else { return };
+    let dir = child_dir();
     let log = open(&dir).group(GroupId(1)).unwrap();
     append(&log, 1, &["synced"]);
     println!("it is open");

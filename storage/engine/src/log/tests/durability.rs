@@ -24,8 +24,9 @@ fn ready(failed: Failed) -> Option<EngineError> {
 /// The child: appends, votes, truncates and purges in four groups, reports what is durable, until it
 /// is killed.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn child_that_is_killed() {
-    let Some(dir) = child_dir() else { return };
+    let dir = child_dir();
     let options = LogOptions {
         cache_bytes: 0,
         ..LogOptions::default()
@@ -118,8 +119,9 @@ fn everything_that_completed_survives_a_kill() {
 
 /// The child: appends until the disk refuses.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn child_whose_disk_is_full() {
-    let Some(dir) = child_dir() else { return };
+    let dir = child_dir();
     let store = open(&dir);
     let log = store.group(GroupId(1)).unwrap();
     let mut failed = pin!(store.failed());

@@ -23,8 +23,9 @@ fn open_small(dir: &Path) -> StateStore {
 /// The child: writes both tables in step and removes old rows from both, flushes now and then and
 /// reports it, until it is killed.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn child_that_is_killed() {
-    let Some(dir) = child_dir() else { return };
+    let dir = child_dir();
     let store = open_small(&dir);
     for round in 0.. {
         let mut batch = Batch::default();
@@ -87,8 +88,9 @@ fn after_a_kill_all_tables_hold_the_same_prefix_with_everything_flushed() {
 
 /// The child: ingests files after a write that nobody flushed, and dies.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn child_that_ingests_and_aborts() {
-    let Some(dir) = child_dir() else { return };
+    let dir = child_dir();
     let store = open(&dir.join("db"));
     put(&store, &[(SMALL, "a", "written before")]);
     let mut writer = store.bulk_writer(&dir.join("staging")).unwrap();
@@ -115,8 +117,9 @@ fn ingested_files_survive_a_crash_together_with_earlier_writes() {
 
 /// The child: writes until the disk refuses a flush.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn child_whose_disk_is_full() {
-    let Some(dir) = child_dir() else { return };
+    let dir = child_dir();
     let store = open(&dir);
     let mut failed = pin!(store.failed());
     let mut context = Context::from_waker(Waker::noop());
