@@ -72,6 +72,7 @@ pub enum StartError {
 pub struct LaunchOptions {
     runtime: Option<ConsensusRuntime>,
     zone: Option<Zone>,
+    placement_reserve_bytes: Option<u64>,
 }
 
 // === impl LaunchOptions ===
@@ -88,6 +89,13 @@ impl LaunchOptions {
     #[must_use]
     pub fn zone(mut self, zone: Option<Zone>) -> LaunchOptions {
         self.zone = zone;
+        self
+    }
+
+    /// Sets [`NodeSettings::placement_reserve_bytes`](crate::NodeSettings::placement_reserve_bytes).
+    #[must_use]
+    pub fn placement_reserve_bytes(mut self, bytes: Option<u64>) -> LaunchOptions {
+        self.placement_reserve_bytes = bytes;
         self
     }
 }
@@ -311,6 +319,7 @@ impl Shared {
                 stop: CancellationToken::new(),
                 started: Instant::now(),
                 zone: options.zone,
+                placement_reserve_bytes: options.placement_reserve_bytes,
                 consensus: options.runtime,
                 lateness: Lateness::default(),
                 serving,

@@ -62,6 +62,10 @@ pub struct NodeSettings {
     /// Leave it off where other programs keep all cores busy, since the node then waits for their time slices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch_scheduling: Option<bool>,
+    /// A disk with less than 15 % free receives new replicas only if it could hold those of the fullest node and keep
+    /// this many bytes free; 10 GiB when absent. Use the same value on all nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub placement_reserve_bytes: Option<u64>,
 }
 
 /// One entry of the static list of peers.

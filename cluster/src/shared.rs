@@ -44,6 +44,8 @@ pub(crate) struct Shared {
     pub(crate) config: ClusterSettings,
     /// The zone in this node's configuration.
     pub(crate) zone: Option<Zone>,
+    /// The setting `node.placement_reserve_bytes`.
+    pub(crate) placement_reserve_bytes: Option<u64>,
     pub(crate) started: Instant,
     /// None where this layer shares the serving runtime, as in the simulation.
     pub(crate) consensus: Option<ConsensusRuntime>,

@@ -25,7 +25,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A disk counts as full when less than this share of it is free...
 const LEAST_FREE: f64 = 0.15;
 /// ...unless it could take all replicas of the fullest node and still have this many bytes free.
-const AMPLE_BYTES: f64 = (10u64 << 30) as f64;
+const DEFAULT_RESERVE_BYTES: u64 = 10 << 30;
 /// So many bytes of a replica weigh as much as an idle, empty one...
 const BYTES_A_WEIGHT: f64 = (1u64 << 30) as f64;
 /// ...and so do so many events a second.
@@ -88,7 +88,7 @@ impl Shared {
         if self.meta_state().level < Level::MOVES {
             return;
         }
-        let usage = summarize(&self.ask_usage(None).await);
+        let usage = summarize(&self.ask_usage(None).await, self.placement_reserve_bytes);
         if usage != self.meta_state().usage {
             // Without a majority the decision fails, too, and says so.
             let _ = self
@@ -99,10 +99,11 @@ impl Shared {
 }
 
 /// A hub weighs as its heaviest replica does.
-fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>) -> Usage {
+fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>, reserve_bytes: Option<u64>) -> Usage {
     let mut usage = Usage::default();
     let held = |node: &NodeUsage| node.replicas.iter().map(|one| one.bytes).sum::<f64>();
-    let ample = AMPLE_BYTES + nodes.values().map(held).fold(0.0, f64::max);
+    let reserve = reserve_bytes.unwrap_or(DEFAULT_RESERVE_BYTES) as f64;
+    let ample = reserve + nodes.values().map(held).fold(0.0, f64::max);
     for (node, report) in nodes {
         if report.free_bytes < ample.min(report.disk_bytes * LEAST_FREE) {
             usage.full.insert(*node);
@@ -208,13 +209,14 @@ mod tests {
             disk_bytes: 100.0,
             replicas,
         };
-        let usage = summarize(&BTreeMap::from([
+        let nodes = BTreeMap::from([
             (
                 NodeId(1),
                 node(14.0, vec![replica(0, 0.5, 10.0), replica(1, 3.0, 200.0)]),
             ),
             (NodeId(2), node(16.0, vec![replica(1, 1.0, 0.0)])),
-        ]));
+        ]);
+        let usage = summarize(&nodes, None);
         assert_eq!(usage.weights, [(UnitId(1), 6)].into());
         assert_eq!(usage.full, [NodeId(1)].into());
 
@@ -223,7 +225,11 @@ mod tests {
             disk_bytes: 250e9,
             replicas: vec![replica(0, gibibytes, 0.0)],
         };
-        let full = |gibibytes| summarize(&[(NodeId(1), large_disk(gibibytes))].into()).full;
+        let full = |gibibytes| summarize(&[(NodeId(1), large_disk(gibibytes))].into(), None).full;
         assert_eq!([1.0, 100.0].map(|size| full(size).len()), [0, 1]);
+
+        let nodes = BTreeMap::from([(NodeId(1), node(14.0, Vec::new()))]);
+        let full = |reserve| summarize(&nodes, Some(reserve)).full.len();
+        assert_eq!([14, 15].map(full), [0, 1]);
     }
 }
