@@ -201,3 +201,31 @@ fn write(
     }
     Ok(written)
 }
+
+#[cfg(test)]
+mod tests {
+    use roost_cluster::blocking::InPlace;
+
+    use super::*;
+    use crate::sim::stories::{formed, pass};
+
+    #[test]
+    fn a_node_is_flagged_only_if_it_serves_the_forgotten_entries() {
+        let _in_place = InPlace::enter();
+        let mut world = formed(1, "rollback-check");
+        pass(&mut world, 10_000);
+        let nodes = [1, 2, 3].map(NodeId);
+        let mut written = write(&mut world, &nodes, &mut Random::new(1, "rollback")).unwrap();
+        pass(&mut world, 1_000);
+        // To the check, these nodes look like ones that ignored a rollback of the entries.
+        for node in nodes {
+            assert!(serves(&world, node, &written).is_some(), "node {node}");
+        }
+
+        for entries in written.values_mut() {
+            entries.first.index += 1_000;
+            entries.last.index += 1_000;
+        }
+        assert_eq!(nodes.map(|node| serves(&world, node, &written)), [None; 3]);
+    }
+}

@@ -1,8 +1,10 @@
 //! Leaders that go, and how long it takes until somebody else leads.
 
 use roost_cluster::RaftTimings;
+use roost_model::Event;
 
 use super::*;
+use crate::sim::nemesis::Fault;
 use crate::sim::plan;
 
 /// Until leaders are where they belong.
@@ -173,4 +175,61 @@ fn a_new_leader_does_not_search_for_the_end_of_a_long_log() {
     let (before, now): (u64, u64) = (short.iter().sum(), long.iter().sum());
     let rounds = LONGEST_WAY * seeds.len() as u64;
     assert!(now < before + 3 * rounds, "{short:?}, and then {long:?}");
+}
+
+#[test]
+fn a_node_that_loses_its_quorum_is_not_ready_within_two_seconds() {
+    let _in_place = InPlace::enter();
+    for (survivor, peers_crash) in [(1, true), (2, false)] {
+        let mut world = formed(survivor, &format!("quorum-{survivor}"));
+        pass(&mut world, SETTLED);
+        if peers_crash {
+            for peer in (1..=NODES).filter(|peer| *peer != survivor) {
+                world.crash(NodeId(peer), Loss::Unsynced).unwrap();
+            }
+        } else {
+            let node = NodeId(survivor);
+            Fault::Isolate { node }.install(&mut world).unwrap();
+        }
+        pass(&mut world, 2_000);
+        assert!(
+            !cluster(&world, survivor).readiness().is_ready(),
+            "node {survivor}"
+        );
+    }
+}
+
+/// The simulated time that a device at a surviving node waits for an acknowledgement after a fault hits its leader.
+fn stall_after(seed: u64, name: &str, fault: impl Fn(NodeId) -> Fault) -> Duration {
+    let (mut world, leader, edge, session) = connected(seed, &format!("stall-{name}-{seed}"));
+    let begin = world.time.now();
+    fault(leader).install(&mut world).unwrap();
+    let acked = done(&world.nodes[&edge], async move {
+        let receipt = session.send(Event::default()).await.unwrap();
+        receipt.await.unwrap();
+    });
+    assert!(world.run_until(LIMIT, |_| acked.lock().is_some()).unwrap());
+    Duration::from_millis(world.time.now() - begin)
+}
+
+#[test]
+fn telemetry_resumes_within_half_a_second_after_its_leader_crashes() {
+    let _in_place = InPlace::enter();
+    for seed in 1..=3 {
+        let loss = Loss::Unsynced;
+        let stall = stall_after(seed, "crash", |node| Fault::Crash { node, loss });
+        assert!(
+            stall <= Duration::from_millis(500),
+            "seed {seed}: {stall:?}"
+        );
+    }
+}
+
+#[test]
+fn telemetry_resumes_within_two_seconds_after_its_leader_is_isolated() {
+    let _in_place = InPlace::enter();
+    for seed in 1..=3 {
+        let stall = stall_after(seed, "isolated", |node| Fault::Isolate { node });
+        assert!(stall <= Duration::from_secs(2), "seed {seed}: {stall:?}");
+    }
 }

@@ -189,3 +189,68 @@ async fn rows(hub: &HubClient, query: &str) -> anyhow::Result<Vec<Value>> {
         .map(|row| serde_json::from_slice(row).context("a row is no JSON"));
     rows.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use roost_cluster::FIRST_UNIT;
+    use roost_cluster::blocking::InPlace;
+    use roost_model::NodeId;
+
+    use super::*;
+    use crate::sim::stories::{LIMIT, done, formed};
+    use crate::sim::workload::Workload;
+
+    /// Runs job `number` to its end. It applies the patch of job 1, whatever its own number is.
+    async fn apply_first_patch(hub: &HubClient, number: u64) {
+        let draft = JobDraft {
+            targets: JobTargets::Condition("STARTSWITH(deviceId, 'j0-')".into()),
+            action: JobAction::UpdateTwin {
+                tags: None,
+                desired: Some(r#"{"j1":1}"#.into()),
+            },
+            start_at: None,
+            max_duration: None,
+            rollout: None,
+        };
+        let id = id(number).unwrap();
+        hub.create_job(id.clone(), draft).await.unwrap();
+        while !hub.job(&id).await.unwrap().unwrap().job.has_ended() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    #[test]
+    fn the_audit_finds_a_lost_job_and_a_repeated_patch_even_beside_an_expired_job() {
+        let _in_place = InPlace::enter();
+        let mut world = formed(1, "job-audit");
+        assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
+        let shared = Workload::new(1, FIRST_UNIT, world.history().clone(), false).shared;
+        let node = &world.nodes[&NodeId(1)];
+        let hub = node.services().unwrap().system.hub();
+        let audits = done(node, async move {
+            let device = Device::new(FIRST_UNIT, "j0-0").unwrap();
+            hub.create_identity(device.draft()).await.unwrap();
+            // Job 2 counts as acknowledged, but the hub does not have it.
+            let fleet = Fleet {
+                devices: vec![device],
+                jobs: vec![(1, true), (2, true)],
+            };
+            shared.fleets.lock().insert(0, fleet);
+            apply_first_patch(&hub, 1).await;
+            let lost = audit(&hub, &shared, Duration::ZERO).await;
+            let expired = audit(&hub, &shared, Duration::MAX).await;
+            apply_first_patch(&hub, 3).await;
+            let repeated = audit(&hub, &shared, Duration::MAX).await;
+            [lost, expired, repeated].map(Result::unwrap)
+        });
+        assert!(world.run_until(LIMIT, |_| audits.lock().is_some()).unwrap());
+        let [lost, expired, repeated] = audits.lock().take().unwrap();
+        assert_eq!(lost, ["job 2 is gone"]);
+        assert_eq!(expired, [""; 0]);
+        assert_eq!(repeated.len(), 1);
+        assert!(
+            repeated[0].starts_with("the jobs [1] have completed"),
+            "{repeated:?}"
+        );
+    }
+}
