@@ -5,6 +5,7 @@ import os
 import random
 import subprocess
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import REPOSITORY, TIMEOUT, background, equal, mosquitto, until
 
@@ -115,14 +116,19 @@ def mosquittos_own_clients_share_a_login(hub):
         topic = f"tools/{version}"
         first = hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-r", "-q", "2", "-m", "0")
         subprocess.run(first, check=True)
-        limits = ["-C", "501", "-W", str(5 * TIMEOUT)]
-        reader = hub.tool("mosquitto_sub", user, "-V", version, "-t", topic, *limits, node=1)
-        with background(reader, stdout=subprocess.PIPE, text=True) as subscriber:
-            equal(subscriber.stdout.readline(), "0\n")
-            lines = "".join(f"{number}\n" for number in range(1, 501))
-            writer = hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-l", "-q", "1", node=2)
-            subprocess.run(writer, input=lines, text=True, check=True)
-            assert subscriber.stdout.read() == lines
+        # The timeout applies to each line. mosquitto_sub's -W would limit the whole transfer, and so assert a rate:
+        # with 20 messages in flight, the lines need 150 commits in a row.
+        reader = hub.tool("mosquitto_sub", user, "-V", version, "-t", topic, "-C", "3001", node=1)
+        writer = hub.tool("mosquitto_pub", user, "-V", version, "-t", topic, "-l", "-q", "1", node=2)
+        lines = [f"{number}\n" for number in range(1, 3001)]
+        with ThreadPoolExecutor(1) as pool, background(reader, stdout=subprocess.PIPE, text=True) as subscriber:
+            equal(pool.submit(subscriber.stdout.readline).result(TIMEOUT), "0\n")
+            with background(writer, stdin=subprocess.PIPE, text=True) as publisher:
+                publisher.stdin.writelines(lines)
+                publisher.stdin.close()
+                for line in lines:
+                    equal(pool.submit(subscriber.stdout.readline).result(TIMEOUT), line)
+                equal((publisher.wait(TIMEOUT), subscriber.wait(TIMEOUT)), (0, 0))
     until("the end of the connections' modules", lambda: hub.rest("GET", "/devices/tools/modules") == [])
 
 
