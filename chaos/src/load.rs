@@ -29,6 +29,7 @@ pub(crate) use stored::{Run, Stored};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::ensure;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -40,6 +41,12 @@ use publisher::Progress;
 /// For a peak to be reached, and then to be measured.
 const WARM_UP: Duration = Duration::from_secs(5);
 const MEASURED: Duration = Duration::from_secs(15);
+
+/// The timeout for a workload to reach its minimum counts. It only guards against a hang.
+pub(crate) const COVERAGE_TIMEOUT: Patience = Patience {
+    limit: Duration::from_secs(600),
+    interval: Duration::from_millis(250),
+};
 
 /// Running devices.
 #[derive(Debug)]
@@ -108,6 +115,16 @@ impl Load {
 
     fn acked(&self) -> u64 {
         self.devices.iter().map(|one| one.progress.acked()).sum()
+    }
+
+    /// Waits until at least `count` messages have been acknowledged since the start.
+    pub(crate) async fn until_acked(&self, count: u64) -> anyhow::Result<()> {
+        until("acknowledged messages", COVERAGE_TIMEOUT, async || {
+            let acked = self.acked();
+            ensure!(acked >= count, "{acked} of {count}");
+            Ok(())
+        })
+        .await
     }
 
     /// Waits until every device whose home is among `homes` has messages acknowledged that it sent

@@ -34,6 +34,14 @@ const MOST: u64 = 5;
 /// A node or a command does not do what it should, or the cluster does not settle in time. What
 /// devices should not have noticed stands in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
+    run_until(plan, 0).await
+}
+
+/// Like [`run`], but keeps the load running until at least `min_acked` messages are acknowledged.
+///
+/// # Errors
+/// As for [`run`], or the load stops making progress.
+pub async fn run_until(plan: &Plan, min_acked: u64) -> anyhow::Result<Report> {
     let fleet = FleetPlan {
         folder: plan.folder.clone(),
         first_address: plan.first_address,
@@ -52,7 +60,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     story.the_removed_node_starts_again().await?;
     story.a_dead_node_is_replaced().await?;
     story.a_replica_lags_too_far().await?;
-    let (phases, journals, stored) = story.end().await?;
+    let (phases, journals, stored) = story.end(min_acked).await?;
     let findings = audit(&journals, stored);
     Ok(Report::new(&phases, &journals, findings))
 }

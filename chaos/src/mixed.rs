@@ -16,6 +16,7 @@
 
 mod back_end;
 mod calm;
+mod coverage;
 mod crew;
 mod device;
 mod history;
@@ -56,7 +57,7 @@ const NODES: u64 = 3;
 const PARTITIONS: u16 = 15;
 /// Feedback need not wait for company, and what a reader took and lost comes again soon.
 pub(crate) const LIMITS: &str = "feedback_batch_seconds = 1\ndevicebound_lock_seconds = 10";
-const PATIENCE: Patience = Patience::seconds(60);
+const PATIENCE: Patience = Patience::seconds(180);
 /// Messages per second of one who only sends telemetry.
 const RATE: u32 = 20;
 
@@ -66,6 +67,15 @@ const RATE: u32 = 20;
 /// The cluster cannot be started, or work does not go on after a kill. A broken promise is not an
 /// error here but stands in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
+    run_until(plan, &Evidence::default(), 0).await
+}
+
+/// Like [`run`], but keeps the load running until the workloads have produced `minimum` and at least `min_acked`
+/// telemetry messages are acknowledged.
+///
+/// # Errors
+/// As for [`run`], or the load stops making progress.
+pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyhow::Result<Report> {
     let fleet = start(plan).await?;
     let hands = Hands {
         nodes: NODES,
@@ -74,7 +84,9 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
         publishers: plan.publishers,
         pace: Pace::Rate(RATE),
     };
-    let work = Work::start(&fleet, hands).await?;
+    // Publishers that fail over all end up on one node. Pinned ones keep connections on the survivors of every round.
+    let pinned = plan.publishers - plan.publishers / 4;
+    let work = Work::start_pinned(&fleet, hands, pinned).await?;
     let tunnels = Tunnels::start(&fleet, NODES).await?;
     tunnels.goes_on(PATIENCE).await?;
     let mut nemesis = Nemesis::new(fleet, plan.hasty);
@@ -86,9 +98,19 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
         hits.push(hit);
         tunnels.goes_on(PATIENCE).await?;
     }
+    work.until_covered(minimum, min_acked).await?;
     let excuses = hits.iter().map(Hit::excuse).collect();
     let mut done = work.finish(&nemesis.fleet, 1, hits, excuses).await?;
     tunnels.add_to(&mut done.report);
+    for (number, hit) in (1..).zip(done.report.hits.clone()) {
+        let stall = hit.longest_stall(&done.journals).as_millis();
+        println!("round {number}: publishers at surviving nodes stalled for up to {stall} ms");
+        let dropped = hit.dropped_connections(&done.journals).into_iter();
+        done.report.add_broken(
+            dropped
+                .map(|reason| format!("round {number}: a survivor's connection broke: {reason}")),
+        );
+    }
     Ok(done.report)
 }
 

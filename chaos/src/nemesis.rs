@@ -39,18 +39,18 @@ use roost_model::limits::MIN_RETENTION_BYTES;
 use tokio::time::{Instant, timeout};
 
 use crate::harness::{Clocks, Fleet, FleetPlan, Patience};
-use crate::mixed::{Done, Hands, LIMITS, Work};
+use crate::mixed::{Done, Evidence, Hands, LIMITS, Work};
 use ground::Ground;
 use history::History;
 use scene::Scene;
 
 /// As many for each of three nodes, or of five.
 const PARTITIONS: u16 = 15;
-const START: Patience = Patience::seconds(60);
+const START: Patience = Patience::seconds(180);
 /// How old the certificates of a cluster are whose clocks are set.
 const CERTIFICATE_DAYS: u32 = 7;
 /// For everything that was begun to come to its end.
-const END: Duration = Duration::from_secs(180);
+const END: Duration = Duration::from_secs(600);
 
 /// Runs the whole story on a cluster of its own.
 ///
@@ -58,6 +58,14 @@ const END: Duration = Duration::from_secs(180);
 /// The cluster cannot be started, or the report cannot be written. What the cluster does not come
 /// through is not an error here but stands in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
+    Box::pin(run_until(plan, &Evidence::default())).await
+}
+
+/// Like [`run`], but keeps the load running until the workloads have produced `minimum`.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_until(plan: &Plan, minimum: &Evidence) -> anyhow::Result<Report> {
     fs::create_dir_all(&plan.report).context("cannot make the report's folder")?;
     let begin = Instant::now();
     let mut history = History::create(&plan.report.join("history.jsonl"), begin)?;
@@ -70,6 +78,8 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut broken = Vec::new();
     if let Err(error) = Box::pin(strike(plan, &mut scene, &mut history, &mut strikes)).await {
         println!("stopped: {error:#}");
+        broken.push(format!("{error:#}"));
+    } else if let Err(error) = scene.work.until_covered(minimum, 0).await {
         broken.push(format!("{error:#}"));
     }
     let done = match Box::pin(timeout(END, end(scene, &strikes))).await {

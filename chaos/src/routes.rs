@@ -43,6 +43,14 @@ struct Story {
 /// # Errors
 /// The cluster or an endpoint does not come back. Broken promises are in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
+    run_until(plan, 0).await
+}
+
+/// Like [`run`], but keeps the load running until at least `min_acked` messages are acknowledged.
+///
+/// # Errors
+/// As for [`run`], or the load stops making progress.
+pub async fn run_until(plan: &Plan, min_acked: u64) -> anyhow::Result<Report> {
     let mut story = Story::start(plan).await?;
     for _ in 0..plan.rounds {
         story.until_all_advance().await?;
@@ -60,6 +68,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
         targets,
         load,
     } = story;
+    load.until_acked(min_acked).await?;
     let journals = load.finish().await;
     until("endpoints without a backlog", PATIENCE, async || {
         let health = health(&fleet).await?;

@@ -139,7 +139,7 @@ class Mosquitto(Target):
         self.client.connect(self.host, self.port, keepalive=600)
         self.client.subscribe("iot/+", qos=0)
         self.client.loop_start()
-        assert subscribed.wait(30)
+        assert subscribed.wait(90)
 
     def sign_in(self):
         self.client.username_pw_set(USER, PASSWORD)

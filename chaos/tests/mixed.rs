@@ -1,25 +1,44 @@
-//! Everything that a hub does at once, on real processes, while the node that leads the most partitions
-//! is killed with -9 ten times: promises 1, 4, 5, 6 and 15 of `docs/internals/promises.md`, and that a direct method
-//! runs once at most.
+//! Runs telemetry and all other workloads on real processes while the node that leads the most partitions is killed
+//! ten times. Checks promises 1, 2, 4, 5, 6 and 15 of `docs/internals/promises.md`, and that a direct method runs at most
+//! once. `roost-chaos kill` asserts the failover times.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use roost_chaos::mixed::{self, Plan, Report};
+use roost_chaos::mixed::{self, Evidence, Plan};
 use roost_chaos::publish;
 
+const MIN_ACKED: u64 = 10_000;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn twins_messages_and_methods_keep_their_promises_when_the_busiest_node_is_killed_ten_times()
-{
+async fn nothing_acknowledged_is_lost_when_the_busiest_node_is_killed_ten_times() {
     let plan = Plan {
-        devices: 6,
-        publishers: 6,
+        devices: 3,
+        publishers: 16,
         rounds: 10,
         hasty: false,
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("mixed"),
         first_address: Ipv4Addr::new(127, 0, 22, 1),
     };
-    let report = mixed::run(&plan).await.unwrap();
+    let minimum = Evidence {
+        changes: 2000,
+        writes: 2000,
+        swaps: 200,
+        versions: 5000,
+        notices: 1000,
+        broken_connections: 10,
+        feedback: 500,
+        runs: 500,
+        entries: 100,
+        takeovers: 30,
+        revocations: 30,
+        jobs: 5,
+        uploads: 50,
+        replicas: 45,
+        tunnelled: 30,
+        ..Evidence::default()
+    };
+    let report = mixed::run_until(&plan, &minimum, MIN_ACKED).await.unwrap();
     publish(&report);
     let broken = report.broken_promises();
     assert!(
@@ -28,34 +47,6 @@ async fn twins_messages_and_methods_keep_their_promises_when_the_busiest_node_is
         broken.len(),
         broken.join("\n")
     );
-    saw_enough(&report);
-}
-
-/// A check that saw nothing tells nothing.
-fn saw_enough(report: &Report) {
-    let evidence = &report.evidence;
-    for (what, seen, enough) in [
-        ("changes of twins", evidence.changes, 2000),
-        ("acknowledged writes", evidence.writes, 2000),
-        ("acknowledged writes with a tag", evidence.swaps, 200),
-        ("versions", evidence.versions, 5000),
-        (
-            "notifications of desired properties",
-            evidence.notices,
-            1000,
-        ),
-        ("broken connections", evidence.broken_connections, 10),
-        ("settled messages", evidence.feedback, 500),
-        ("methods", evidence.runs, 500),
-        ("changes of registry entries", evidence.entries, 100),
-        ("sessions taken over", evidence.takeovers, 30),
-        ("devices disabled", evidence.revocations, 30),
-        ("jobs", evidence.jobs, 5),
-        ("uploads", evidence.uploads, 50),
-        ("replicas", evidence.replicas, 45),
-        ("connections through tunnels", evidence.tunnelled, 30),
-        ("telemetry", report.telemetry.acked, 1000),
-    ] {
-        assert!(seen >= enough, "too little to tell anything: {seen} {what}");
-    }
+    assert_eq!(report.evidence.shortfalls(&minimum), [""; 0]);
+    assert!(report.telemetry.acked >= MIN_ACKED);
 }

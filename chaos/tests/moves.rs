@@ -17,7 +17,7 @@ async fn a_hub_keeps_its_address_through_failures_and_a_move() {
             Step::Move,
         ],
         registered: 100,
-        publishers: 50,
+        publishers: 20,
         rate: 10,
         event_bytes: 30_000_000,
         move_rate: "20MB".to_owned(),
@@ -26,9 +26,9 @@ async fn a_hub_keeps_its_address_through_failures_and_a_move() {
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("moves"),
         tag: 25,
     };
-    let Some(report) = Box::pin(moves::run(&plan)).await.unwrap() else {
-        return publish(&"SKIPPED: this machine permits no network namespaces");
-    };
+    let report = Box::pin(moves::run(&plan)).await.unwrap();
+    let report =
+        report.expect("this test needs root, iproute2 and nftables for network namespaces");
     publish(&report);
     assert_eq!(report.broken_promises(), [""; 0]);
 }

@@ -1,44 +1,56 @@
 //! Each node has a network and a disk of its own, and loses processes, time and links while everybody
-//! works: the promises of the mixed story hold, and every fault that this machine permits takes hold.
+//! works: the promises of the mixed story hold, and every fault takes effect. Needs root.
 
 use std::path::Path;
 use std::time::Duration;
 
+use roost_chaos::mixed::Evidence;
 use roost_chaos::nemesis::{self, Fault, Goals, Plan};
 use roost_chaos::publish;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_hub_keeps_its_promises_whatever_is_broken() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    assert!(
+        rustix::process::geteuid().is_root(),
+        "this test needs root for network namespaces and loop devices"
+    );
+    let faults = vec![
+        Fault::Kill,
+        Fault::Pause,
+        Fault::IsolatedLeader,
+        Fault::FailingDisk,
+        Fault::RollingRestart,
+        Fault::TornPage,
+        Fault::WakeUp,
+        Fault::ClockShift,
+    ];
     let plan = Plan {
+        devices: 3,
         sdk_devices: 2,
         publishers: 12,
-        faults: vec![
-            Fault::Kill,
-            Fault::Pause,
-            Fault::IsolatedLeader,
-            Fault::FailingDisk,
-            Fault::RollingRestart,
-            Fault::TornPage,
-            Fault::WakeUp,
-            Fault::ClockShift,
-        ],
-        required: vec![
-            Fault::Kill,
-            Fault::Pause,
-            Fault::RollingRestart,
-            Fault::TornPage,
-        ],
-        // Tests run beside this one, and a machine for tests has little to spare. The goals themselves are held
-        // to by `make chaos`.
-        goals: Goals::Times(4),
+        required: faults.clone(),
+        faults,
+        // `make chaos` asserts the failover times.
+        goals: Goals::Told,
         hold: Duration::from_secs(1),
         folder: folder.join("nemesis"),
         report: folder.join("nemesis-report"),
-        tag: 23,
+        tag: 28,
         ..Plan::default()
     };
-    let report = nemesis::run(&plan).await.unwrap();
+    let minimum = Evidence {
+        changes: 1000,
+        sdk_messages: 100,
+        takeovers: 30,
+        revocations: 30,
+        entries: 100,
+        jobs: 5,
+        uploads: 50,
+        replicas: 45,
+        ..Evidence::default()
+    };
+    let report = nemesis::run_until(&plan, &minimum).await.unwrap();
     publish(&report);
     let broken = report.broken_promises();
     assert!(
@@ -48,16 +60,5 @@ async fn the_hub_keeps_its_promises_whatever_is_broken() {
         broken.join("\n")
     );
     let evidence = report.work.expect("work that came to its end").evidence;
-    for (what, seen, enough) in [
-        ("changes of twins", evidence.changes, 1000),
-        ("messages of SDKs", evidence.sdk_messages, 100),
-        ("sessions taken over", evidence.takeovers, 30),
-        ("devices disabled", evidence.revocations, 30),
-        ("changes of registry entries", evidence.entries, 100),
-        ("jobs", evidence.jobs, 5),
-        ("uploads", evidence.uploads, 50),
-        ("replicas", evidence.replicas, 45),
-    ] {
-        assert!(seen >= enough, "too little to tell anything: {seen} {what}");
-    }
+    assert_eq!(evidence.shortfalls(&minimum), [""; 0]);
 }

@@ -1,23 +1,19 @@
 //! Promises to operators, with three real nodes that have nothing else to do: wrong clocks cost nothing, and
 //! a node that has lost the others says so.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use roost_chaos::harness::{
     Clocks, ClusterStatus, DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place,
-    ServiceClient, Signal, from_now, until,
+    ServiceClient, Signal, from_now, loopback_network, until,
 };
 use roost_chaos::publish;
 use roost_model::{DeviceId, partition_of};
 use roost_mqtt::client::{Client, QoS};
-use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
-
-/// Two clusters at once would keep each other waiting.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 const NODES: u64 = 3;
 const PARTITIONS: u16 = 16;
@@ -26,23 +22,18 @@ const DEVICES: usize = 18;
 const EVENTS: usize = 30;
 const MESSAGES: usize = 4;
 const TWO_DAYS: i32 = 2 * 24 * 60 * 60;
-/// Nearly the shortest retention, which the test has to wait for anyway.
-const MANY_RETENTION_ROUNDS: Duration = Duration::from_secs(50);
+/// Five retention checks at the interval that the test sets.
+const MANY_RETENTION_ROUNDS: Duration = Duration::from_secs(10);
 /// For what must happen; a machine that compiles next to it takes longer.
-const PATIENCE: Patience = Patience::seconds(60);
-/// How long a node may believe that it still has a majority.
-const NOTICED: Patience = Patience {
-    limit: Duration::from_secs(2),
-    interval: Duration::from_millis(20),
-};
+const PATIENCE: Patience = Patience::seconds(180);
 
 /// Its description in `roost cluster status`.
 const LOST: &str = "the meta group has no leader";
 
-fn prepare(name: &str, last: u8) -> anyhow::Result<Fleet> {
+fn prepare(name: &str) -> anyhow::Result<Fleet> {
     let plan = FleetPlan {
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(name),
-        first_address: Ipv4Addr::new(127, 0, 25, last),
+        first_address: loopback_network(name),
         founders: NODES,
         most: NODES,
         partitions: PARTITIONS,
@@ -160,13 +151,7 @@ async fn until_told(fleet: &Fleet, at: u64, of: u64) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Result<()> {
-    let turn = ONE_AT_A_TIME.lock().await;
-    if !Clocks::are_permitted() {
-        let why = "libfaketime is not installed, so no node can have a wrong clock";
-        publish(&format!("SKIPPED: {why}"));
-        return Ok(());
-    }
-    let mut fleet = prepare("wrong-clock", 1)?;
+    let mut fleet = prepare("wrong-clock")?;
     let clocks = set_up_clocks(&mut fleet, &["ROOST_SESSIONS__RETENTION_INTERVAL=2s"])?;
     fleet.trim_at_once();
     start(&mut fleet, NODES).await?;
@@ -187,8 +172,7 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
         "{leaders:?}"
     );
 
-    // Nothing goes in the time in which everything went. This cluster is idle from here on.
-    drop(turn);
+    // Retention by the wrong clock would delete everything within this time.
     let (owner, begin) = (fleet.service(other)?, Instant::now());
     while begin.elapsed() < MANY_RETENTION_ROUNDS {
         assert_eq!(stored_events(&owner).await?, DEVICES * EVENTS);
@@ -201,6 +185,10 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
     let operator = fleet.operator(other);
     let shorter = ["hub", "set", "retention.age=1min"];
     operator.run(&shorter).await?;
+    // Advance the correct clocks instead of waiting for that minute.
+    for id in (1..=NODES).filter(|id| *id != busiest) {
+        clocks.set(id, 120)?;
+    }
     until(
         "events that go when they are too old",
         PATIENCE,
@@ -233,13 +221,8 @@ async fn move_time(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() -> anyhow::Result<()>
 {
-    let _turn = ONE_AT_A_TIME.lock().await;
-    if !Clocks::are_permitted() {
-        publish(&"SKIPPED: libfaketime is not installed");
-        return Ok(());
-    }
     for nodes in [1, NODES] {
-        let mut fleet = prepare("all-clocks", 21)?;
+        let mut fleet = prepare("all-clocks")?;
         let clocks = set_up_clocks(&mut fleet, &["ROOST_SESSIONS__RETENTION_INTERVAL=100ms"])?;
         start(&mut fleet, nodes).await?;
         let owner = fleet.service(1)?;
@@ -261,19 +244,19 @@ async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() ->
 /// Waits until `/readyz`, the metrics and `roost cluster status` of a node say that it has lost the others.
 async fn until_alone(fleet: &Fleet, survivor: u64) -> anyhow::Result<()> {
     let (probes, operator) = (fleet.probes(survivor)?, fleet.operator(survivor));
-    let readiness = until("a node that is not ready", NOTICED, async || {
+    let readiness = until("a node that is not ready", PATIENCE, async || {
         let told = probes.readiness().await?;
         ensure!(!told.ready && !told.reasons.is_empty(), "{told:?}");
         Ok(())
     });
-    let metrics = until("metrics that say so", NOTICED, async || {
+    let metrics = until("metrics that say so", PATIENCE, async || {
         let down = probes.metric("roost_nodes_down").await?;
         let led = probes.metric("roost_partitions_led").await?;
         ensure!((down, led) == (2.0, 0.0), "{down} down, {led} led");
         Ok(())
     });
     // The command fails, as the cluster is not whole, and prints what is wrong.
-    let status = until("a status that says so", NOTICED, async || {
+    let status = until("a status that says so", PATIENCE, async || {
         match operator.status().await {
             Err(told) if told.to_string().contains(LOST) => Ok(()),
             told => Err(format!("{told:?}")),
@@ -283,9 +266,8 @@ async fn until_alone(fleet: &Fleet, survivor: u64) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_a_majority_says_so_within_two_seconds() -> anyhow::Result<()> {
-    let _turn = ONE_AT_A_TIME.lock().await;
-    let mut fleet = prepare("lost-majority", 11)?;
+async fn a_node_without_a_majority_says_so() -> anyhow::Result<()> {
+    let mut fleet = prepare("lost-majority")?;
     start(&mut fleet, NODES).await?;
     even_leaders(&fleet, 1).await?;
     // A killed node's connections are closed; those of a stopped one only fall silent.
@@ -294,7 +276,13 @@ async fn a_node_without_a_majority_says_so_within_two_seconds() -> anyhow::Resul
         for id in &others {
             fleet.signal(*id, signal)?;
         }
+        // `sim/stories/leadership.rs` asserts the bound of two seconds, in simulated time.
+        let lost_at = Instant::now();
         until_alone(&fleet, survivor).await?;
+        publish(&format!(
+            "{signal:?}: quorum loss reported after {:?}",
+            lost_at.elapsed()
+        ));
         for id in others {
             if signal == Signal::STOP {
                 fleet.signal(id, Signal::CONT)?;

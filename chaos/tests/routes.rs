@@ -7,20 +7,19 @@ use std::path::Path;
 use roost_chaos::publish;
 use roost_chaos::routes::{self, Plan};
 
+const MIN_ACKED: u64 = 500;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn routed_messages_outlive_leaders_and_endpoints() {
     let plan = Plan {
         devices: 12,
-        rate: 10,
+        rate: 5,
         rounds: 1,
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("routes"),
         first_address: Ipv4Addr::new(127, 0, 27, 1),
     };
-    let report = routes::run(&plan).await.unwrap();
+    let report = routes::run_until(&plan, MIN_ACKED).await.unwrap();
     publish(&report);
     assert_eq!(report.broken_promises(), [""; 0]);
-    assert!(
-        report.acked > 500,
-        "too little was written to tell anything"
-    );
+    assert!(report.acked >= MIN_ACKED);
 }

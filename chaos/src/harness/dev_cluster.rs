@@ -11,8 +11,8 @@ use anyhow::{Context, bail};
 use super::{DevFile, roost_binary};
 
 /// A cold start takes two seconds; a machine that compiles next to it takes longer.
-const START_LIMIT: Duration = Duration::from_secs(60);
-const STOP_LIMIT: Duration = Duration::from_secs(30);
+const START_LIMIT: Duration = Duration::from_secs(180);
+const STOP_LIMIT: Duration = Duration::from_secs(90);
 const INTERVAL: Duration = Duration::from_millis(20);
 
 /// A fresh cluster of real node processes, started with `roost dev` and stopped with its owner.

@@ -296,6 +296,11 @@ impl Fleet {
         Ok(service)
     }
 
+    /// The hub owner's connection string, with the address of node `id` as its host name.
+    pub fn owner_connection_string(&self, id: u64) -> String {
+        self.owner.replace(HUB, &self.address(id).to_string())
+    }
+
     /// From now on operators use this connection string, and so do back ends for requests about the cluster.
     pub(crate) fn use_cluster_key(&mut self, connection_string: &str) {
         self.cluster_key = Some(connection_string.to_owned());

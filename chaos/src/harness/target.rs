@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -62,9 +62,8 @@ pub struct Arrival {
 }
 
 impl Target {
-    /// Starts those that `ROOST_TARGETS` names, with commas between or as `all`; by default the quick ones, of which
-    /// those that are not installed are left out, except in CI. They listen on `host`, for which `pki` has a
-    /// certificate.
+    /// Starts those that `ROOST_TARGETS` names, with commas between or as `all`; by default the quick ones. They
+    /// listen on `host`, for which `pki` has a certificate.
     ///
     /// # Errors
     /// A server is missing or does not start.
@@ -82,7 +81,6 @@ impl Target {
         pki: &Path,
     ) -> anyhow::Result<Vec<Self>> {
         let chosen = std::env::var("ROOST_TARGETS").ok();
-        let may_lack = chosen.is_none() && std::env::var_os("CI").is_none();
         let names = chosen
             .unwrap_or(QUICK.into())
             .replace("all", &format!("{QUICK},{SLOW}"));
@@ -94,11 +92,7 @@ impl Target {
             {
                 Ok(target) => started.push(target),
                 Err(program) => {
-                    ensure!(
-                        may_lack,
-                        "{program} is not installed; `make test-endpoints` installs it"
-                    );
-                    println!("skipped: {program} is not installed");
+                    bail!("{program} is not installed; `make test-endpoints` installs it")
                 }
             }
         }

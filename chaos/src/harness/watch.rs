@@ -5,6 +5,9 @@ use std::time::Duration;
 use anyhow::bail;
 use tokio::time::Instant;
 
+/// Caps the extra delay that [`until`] adds after a slow poll.
+const MAX_POLL_BACKOFF: Duration = Duration::from_millis(250);
+
 /// How long a condition is waited for, and how often it is looked at.
 #[derive(Debug, Clone, Copy)]
 pub struct Patience {
@@ -38,6 +41,7 @@ where
 {
     let deadline = Instant::now() + patience.limit;
     loop {
+        let polled_at = Instant::now();
         let why_not_yet = match look().await {
             Ok(found) => return Ok(found),
             Err(why) => why,
@@ -48,6 +52,8 @@ where
                 patience.limit
             );
         }
-        tokio::time::sleep(patience.interval).await;
+        // An expensive poll, such as one that starts a process, must leave CPU time for the nodes.
+        let backoff = polled_at.elapsed().min(MAX_POLL_BACKOFF);
+        tokio::time::sleep(patience.interval.max(backoff)).await;
     }
 }

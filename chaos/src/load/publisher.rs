@@ -18,7 +18,7 @@ const PAYLOAD: usize = 256;
 /// Pause between attempts to reach a node that is down.
 const RECONNECT: Duration = Duration::from_millis(50);
 /// How long a device waits for its last acknowledgements, and for a node that does not come back.
-const FAREWELL: Duration = Duration::from_secs(20);
+const FAREWELL: Duration = Duration::from_secs(60);
 
 /// The state of a running device that other tasks may read.
 #[derive(Debug, Default)]

@@ -22,7 +22,7 @@ impl Report {
 
     /// Every broken promise in words; empty when all were kept.
     pub fn broken_promises(&self) -> Vec<String> {
-        let mut broken = self.findings.broken.clone();
+        let mut broken = self.safety_violations();
         for phase in &self.phases {
             let Stalls {
                 longest, device, ..
@@ -31,6 +31,14 @@ impl Report {
                 let stall = longest.as_millis();
                 broken.push(format!("{}: {device} stalled for {stall} ms", phase.name));
             }
+        }
+        broken
+    }
+
+    /// The broken promises that do not depend on speed: lost or reordered messages, and dropped connections.
+    pub fn safety_violations(&self) -> Vec<String> {
+        let mut broken = self.findings.broken.clone();
+        for phase in &self.phases {
             let dropped = phase.dropped.iter();
             broken.extend(dropped.map(|dropped| format!("{}: {dropped}", phase.name)));
         }

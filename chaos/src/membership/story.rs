@@ -13,7 +13,7 @@ use super::phase::Span;
 use super::{FOUNDERS, MOST, Plan};
 
 /// For what must happen; a machine that compiles next to it takes longer.
-const PATIENCE: Patience = Patience::seconds(60);
+const PATIENCE: Patience = Patience::seconds(180);
 /// The readiness texts of a founder that is alone, and of a further node before it is admitted.
 const UNFORMED: &str = "waiting for the cluster to be formed";
 const NOT_JOINED: &str = "waiting for `roost cluster join";
@@ -142,8 +142,12 @@ impl Story {
             .await
     }
 
-    /// Stops the devices and reads what is stored.
-    pub(super) async fn end(self) -> anyhow::Result<(Vec<Span>, Vec<Journal>, Stored)> {
+    /// Stops the devices once `min_acked` messages are acknowledged, and reads what is stored.
+    pub(super) async fn end(
+        self,
+        min_acked: u64,
+    ) -> anyhow::Result<(Vec<Span>, Vec<Journal>, Stored)> {
+        self.load.until_acked(min_acked).await?;
         let operator = self.fleet.operator(1);
         println!("{}", operator.status().await?);
         // While devices send: replicas are compared as of an entry that is still to come.

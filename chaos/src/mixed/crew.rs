@@ -38,7 +38,7 @@ const VISIT: Duration = Duration::from_millis(200);
 const CONNECT: Duration = Duration::from_secs(5);
 /// For everything to come to its end; feedback that was handed out and lost comes again when its
 /// lock has lapsed.
-const QUIET: Patience = Patience::seconds(40);
+const QUIET: Patience = Patience::seconds(180);
 
 /// All devices and back ends.
 #[derive(Debug)]

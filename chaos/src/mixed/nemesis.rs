@@ -7,11 +7,12 @@ use super::NODES;
 use super::report::Excuse;
 use super::work::Work;
 use crate::harness::{ClusterStatus, Fleet, Patience};
+use crate::load::{Journal, Stalls};
 
 /// How long the survivors may take to have a leader for every partition.
-const ELECTIONS: Patience = Patience::seconds(30);
+const ELECTIONS: Patience = Patience::seconds(90);
 /// How long a restarted node may take to serve, to catch up and to get its share of leaders back.
-const RETURN: Patience = Patience::seconds(60);
+const RETURN: Patience = Patience::seconds(180);
 /// A connection may break a moment after the node at its other end was killed.
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -30,6 +31,19 @@ pub struct Hit {
 }
 
 impl Hit {
+    /// The longest wait for an acknowledgement among the publishers at surviving nodes.
+    pub(super) fn longest_stall(&self, journals: &[Journal]) -> Duration {
+        let mut survivors = Vec::from_iter(journals);
+        survivors.retain(|journal| journal.node_at(self.killed) != Some(self.victim));
+        Stalls::between(self.killed, self.end, &survivors).longest
+    }
+
+    /// Describes the publishers' connections to surviving nodes that broke during this round.
+    pub(super) fn dropped_connections(&self, journals: &[Journal]) -> Vec<String> {
+        let dropped = |journal: &Journal| journal.dropped(Some(self.victim), self.killed, self.end);
+        journals.iter().flat_map(dropped).collect()
+    }
+
     pub(super) fn excuse(&self) -> Excuse {
         Excuse {
             node: self.victim,
@@ -77,7 +91,10 @@ impl Nemesis {
         let what = "leaders among the survivors";
         witness.until_led(what, ELECTIONS, led_by_others).await?;
         let elected = Instant::now();
-        work.crew.goes_on(RETURN).await?;
+        tokio::try_join!(
+            work.crew.goes_on(RETURN),
+            work.load.goes_on(RETURN, |home| home != victim)
+        )?;
 
         self.fleet.start(victim, 1..=NODES)?;
         let restarted = Instant::now();

@@ -161,7 +161,7 @@ impl Excuse {
 
 impl Evidence {
     /// Both together.
-    fn and(self, other: Self) -> Self {
+    pub(super) fn and(self, other: Self) -> Self {
         Self {
             changes: self.changes + other.changes,
             writes: self.writes + other.writes,

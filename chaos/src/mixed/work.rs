@@ -17,7 +17,7 @@ use crate::harness::{Fleet, Patience};
 use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
 
 /// How long work may take to begin.
-const PATIENCE: Patience = Patience::seconds(60);
+const PATIENCE: Patience = Patience::seconds(180);
 /// Unacknowledged messages that one who only sends telemetry may have.
 const WINDOW: usize = 16;
 /// Messages per second of one of them until the peak is measured.
@@ -65,11 +65,20 @@ impl Work {
     /// # Errors
     /// The registry cannot be used, or work does not begin in time.
     pub(crate) async fn start(fleet: &Fleet, hands: Hands) -> anyhow::Result<Self> {
+        Self::start_pinned(fleet, hands, 0).await
+    }
+
+    /// Like [`Work::start`], but the first `pinned` publishers wait for their home node instead of failing over.
+    pub(super) async fn start_pinned(
+        fleet: &Fleet,
+        hands: Hands,
+        pinned: usize,
+    ) -> anyhow::Result<Self> {
         let rate = match hands.pace {
             Pace::Rate(rate) => rate,
             Pace::HalfOfPeak => FIRST_RATE,
         };
-        let load = Load::start(publishers(fleet, hands).await?, rate);
+        let load = Load::start(publishers(fleet, hands, pinned).await?, rate);
         let crew = Crew::start(fleet, hands.nodes, hands.devices, hands.sdk_devices).await?;
         let reading = Reading::start(&crew.nodes, crew.nodes[0].partition_count().await?);
         let begin = Instant::now();
@@ -96,8 +105,11 @@ impl Work {
     /// # Errors
     /// They do not in time.
     pub(crate) async fn goes_on(&self, patience: Patience) -> anyhow::Result<()> {
-        self.crew.goes_on(patience).await?;
-        self.load.goes_on(patience, |_| true).await
+        tokio::try_join!(
+            self.crew.goes_on(patience),
+            self.load.goes_on(patience, |_| true)
+        )?;
+        Ok(())
     }
 
     /// Waits until telemetry gets on from every device that is connected to a node other than `nodes`.
@@ -187,7 +199,7 @@ impl Crew {
 }
 
 /// Devices that only send telemetry, at home at the nodes in turn.
-async fn publishers(fleet: &Fleet, hands: Hands) -> anyhow::Result<Vec<Publisher>> {
+async fn publishers(fleet: &Fleet, hands: Hands, pinned: usize) -> anyhow::Result<Vec<Publisher>> {
     let (owner, trust) = (fleet.service(1)?, fleet.trust()?);
     let partitions = owner.partition_count().await?;
     let flows: Vec<Arc<Flow>> = (0..partitions).map(|_| Arc::default()).collect();
@@ -196,6 +208,7 @@ async fn publishers(fleet: &Fleet, hands: Hands) -> anyhow::Result<Vec<Publisher
         let device: DeviceId = format!("telemetry-{number:02}").parse()?;
         let credential = owner.create_device(&device).await?;
         let nodes = (home..=hands.nodes).chain(1..home);
+        let nodes = nodes.filter(|id| number >= pinned || *id == home);
         let nodes = nodes.map(|id| (id, fleet.mqtt_address(id)));
         let flow = &flows[usize::from(partition_of(&device, partitions).0)];
         publishers.push(Publisher::new(&credential, &trust, nodes, WINDOW).among(flow));

@@ -117,8 +117,11 @@ impl Ground {
         let network = self.network.as_ref().ok();
         let clocks = self.clocks.as_ref().ok();
         let launcher = network.map(|network| network.launcher(place));
+        // Frequent retention checks expose a wrong clock's effect within seconds.
+        let retention = ["env", "ROOST_SESSIONS__RETENTION_INTERVAL=2s"].map(String::from);
         let launcher = launcher
             .into_iter()
+            .chain(clocks.map(|_| retention.to_vec()))
             .chain(clocks.map(|clocks| clocks.launcher(place)));
         Place {
             address: Ipv4Addr::from(first.saturating_add(offset)),

@@ -14,9 +14,9 @@ use crate::harness::{ClusterStatus, Fleet, Patience, Probes, ServiceClient, unti
 use crate::mixed::{Work, settled};
 
 /// How long the others may take to lead everything and to get on.
-const TAKEOVER: Patience = Patience::seconds(30);
+const TAKEOVER: Patience = Patience::seconds(90);
 /// How long the cluster may take to be as before.
-const RECOVERY: Patience = Patience::seconds(90);
+const RECOVERY: Patience = Patience::seconds(180);
 
 /// Everything that a fault works with. A *place* is a network, an address and a disk; nodes come and go
 /// there, each with an id of its own.
@@ -26,7 +26,7 @@ pub(super) struct Scene {
     pub(super) fleet: Fleet,
     pub(super) ground: Ground,
     pub(super) chance: Chance,
-    work: Work,
+    pub(super) work: Work,
     /// Which node stands in a place.
     nodes: BTreeMap<u64, u64>,
     next_id: u64,

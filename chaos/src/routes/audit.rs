@@ -10,7 +10,7 @@ use crate::harness::{Arrival, Patience, Target};
 use crate::load::{Journal, Run, compare};
 
 /// For a broker to hand its last messages to its subscriber.
-const LAST_MESSAGES: Patience = Patience::seconds(20);
+const LAST_MESSAGES: Patience = Patience::seconds(90);
 
 #[derive(Debug)]
 pub struct Report {

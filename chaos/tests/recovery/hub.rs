@@ -1,7 +1,7 @@
 //! A hub that holds some of everything, and what clients see of it.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -10,20 +10,16 @@ use reqwest::Method;
 use reqwest::header::ETAG;
 use roost_chaos::harness::{
     DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Operator, Patience, Place, ServiceClient,
-    until,
+    loopback_network, until,
 };
 use roost_model::DeviceId;
 use roost_mqtt::client::{Client, QoS};
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, MutexGuard};
 
 pub(crate) const PARTITIONS: u16 = 4;
-pub(crate) const PATIENCE: Patience = Patience::seconds(90);
+pub(crate) const PATIENCE: Patience = Patience::seconds(180);
 pub(crate) const SECOND_HUB: &str = "second.example.com";
 const DEVICES: usize = 24;
-
-/// Two clusters at once would keep each other waiting.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 pub(crate) struct Hub {
     pub(crate) fleet: Fleet,
@@ -31,16 +27,14 @@ pub(crate) struct Hub {
     pub(crate) devices: Vec<DeviceCredential>,
     /// The connection string of the cluster key, once there is one.
     pub(crate) cluster_key: Option<String>,
-    _turn: MutexGuard<'static, ()>,
 }
 
 impl Hub {
     /// A filled hub on the nodes 1 to `nodes`.
     pub(crate) async fn new(name: &str, nodes: u64) -> anyhow::Result<Hub> {
-        let _turn = ONE_AT_A_TIME.lock().await;
         let fleet = Fleet::prepare(FleetPlan {
             folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(name),
-            first_address: Ipv4Addr::new(127, 0, 26, 1),
+            first_address: loopback_network(name),
             founders: nodes,
             most: 9,
             partitions: PARTITIONS,
@@ -53,7 +47,6 @@ impl Hub {
             fleet,
             devices: Vec::new(),
             cluster_key: None,
-            _turn,
         };
         hub.start(1..=nodes).await?;
         hub.fill().await?;
@@ -74,7 +67,7 @@ impl Hub {
         }
         let operator = self.cluster_operator(*nodes.start());
         operator
-            .run(&["cluster", "status", "--wait", "90s"])
+            .run(&["cluster", "status", "--wait", "180s"])
             .await?;
         operator.verify().await.map(drop)
     }

@@ -1,5 +1,4 @@
 use roost_chaos::harness::{Clocks, Patience, Place, until};
-use roost_chaos::publish;
 use tokio::time::{Instant, sleep};
 
 use crate::hub::{Contents, Hub, PARTITIONS, PATIENCE, SECOND_HUB, get};
@@ -38,10 +37,10 @@ async fn mistakes_are_named(hub: &mut Hub) -> anyhow::Result<()> {
         .await?;
     hub.fleet.place(2, second);
 
-    if !Clocks::are_permitted() {
-        publish(&"SKIPPED: a start with an old clock, as libfaketime is not installed");
-        return Ok(());
-    }
+    assert!(
+        Clocks::are_permitted(),
+        "libfaketime is not installed; `make setup` installs it"
+    );
     let launcher = Clocks::days_ago(400);
     hub.fleet.place(
         3,

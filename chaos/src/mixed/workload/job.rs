@@ -13,7 +13,7 @@ use crate::mixed::stage::Turns;
 /// Devices that only jobs change.
 const TARGETS: u64 = 40;
 const CONDITION: &str = "STARTSWITH(deviceId, 'target-')";
-const END_TIMEOUT: Patience = Patience::seconds(60);
+const END_TIMEOUT: Patience = Patience::seconds(180);
 
 pub(in crate::mixed) async fn create_targets(node: &ServiceClient) -> anyhow::Result<()> {
     for number in 0..TARGETS {

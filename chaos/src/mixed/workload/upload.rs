@@ -16,7 +16,7 @@ const NAMES: u64 = 41;
 const ATTEMPTS: usize = 3;
 /// Base64 that needs no escapes.
 const BLOCK_IDS: [&str; 3] = ["AAAA", "BBBB", "CCCC"];
-const READ_TIMEOUT: Patience = Patience::seconds(60);
+const READ_TIMEOUT: Patience = Patience::seconds(180);
 
 /// A device that uploads files in blocks, each block at another node.
 pub(in crate::mixed) async fn write(

@@ -8,8 +8,8 @@ use crate::nemesis::strike::{Hit, Hold};
 
 /// So many seconds ahead, or behind: more than events are kept, and than tokens and messages live.
 const WRONG: i32 = 2 * 24 * 60 * 60;
-/// In this time a leader has looked at least once for events that are too old.
-const RETENTION_ROUND: Duration = Duration::from_secs(32);
+/// Covers several retention checks at the interval that `Ground::place` sets.
+const RETENTION_ROUND: Duration = Duration::from_secs(8);
 
 /// How a clock comes to be wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

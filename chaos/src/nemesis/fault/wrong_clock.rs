@@ -11,7 +11,7 @@ use crate::nemesis::scene::Scene;
 /// A clock counts as set when it is this close; a node tells its seconds without fractions.
 const CLOSE: i32 = 3;
 /// For the new time to be seen in a node's answers, and by the other nodes.
-const SEEN: Patience = Patience::seconds(20);
+const SEEN: Patience = Patience::seconds(90);
 /// Events are dated by the machine's time, and as much more or less at most.
 const DATED_WITHIN: Duration = Duration::from_secs(2);
 /// Counts the messages that replicas gave up.

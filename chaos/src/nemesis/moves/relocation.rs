@@ -109,7 +109,13 @@ pub(super) async fn undisturbed(
     let ip = site.address();
     let (idle, before) = (clients.connect_idle(ip).await?, Instant::now());
     let usual_span = USUAL * (1 + (plan.event_bytes / 2_000_000_000) as u32);
-    sleep(usual_span).await;
+    // The baseline latency is only reported, so a run without timing goals takes a short sample.
+    sleep(if plan.holds_goals {
+        usual_span
+    } else {
+        usual_span / 5
+    })
+    .await;
     let bytes = bytes_in(&site.fleet.data(site.home[0]).join("state"))?;
     let begun = Instant::now();
     begin(site, &plan.move_rate).await?;

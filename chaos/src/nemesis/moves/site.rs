@@ -21,7 +21,7 @@ pub(super) const SPARE: u64 = 8;
 /// The number of the hub's address. The nodes' certificate covers it.
 pub(super) const ADDRESS: u64 = 9;
 pub(super) const PARTITIONS: u16 = 4;
-pub(super) const PATIENCE: Patience = Patience::seconds(90);
+pub(super) const PATIENCE: Patience = Patience::seconds(180);
 
 #[derive(Debug)]
 pub(super) struct Site {
