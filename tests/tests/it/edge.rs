@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::fixture::{ACCEPTED, Connect, OwnHub, Publish, RawMqtt};
 
-const TIMEOUT: Patience = Patience::seconds(60);
+const TIMEOUT: Patience = Patience::seconds(180);
 
 /// Reads a document until it has this value at this JSON pointer.
 async fn wait_for(hub: &OwnHub, path: &str, pointer: &str, expected: impl Into<Value>) -> Value {

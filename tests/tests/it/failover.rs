@@ -21,7 +21,7 @@ use crate::sdk::python;
 const MESSAGES: usize = 50;
 /// An import takes as long as it takes to look for its first device and to kill a node, and more.
 const LINES: usize = 20_000;
-const PATIENCE: Patience = Patience::seconds(60);
+const PATIENCE: Patience = Patience::seconds(180);
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// The node that leads a partition, and one that does not.
@@ -60,7 +60,7 @@ async fn assert_kept(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_over_amqp_and_https_outlives_the_leader() {
-    let mut hub = OwnHub::start("kept-events", 53, 3, &[]).await;
+    let mut hub = OwnHub::start("kept-events", 3, &[]).await;
 
     let device = hub.device("kept-amqp").await;
     let places = leader_and_other(&hub, device.partition).await;
@@ -89,7 +89,7 @@ async fn what_was_acknowledged_over_amqp_and_https_outlives_the_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_import_is_done_whole_though_a_leader_dies() {
-    let mut hub = OwnHub::start("kept-import", 56, 3, &[]).await;
+    let mut hub = OwnHub::start("kept-import", 3, &[]).await;
     let first = hub.device("import-before").await;
     let (leader, other) = leader_and_other(&hub, first.partition).await;
 
@@ -132,7 +132,7 @@ async fn answer(client: &ServiceClient, method: Method, path: &str, body: Option
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_finds_its_place_after_the_leader_has_died() {
-    let mut hub = OwnHub::start("kept-place", 59, 3, &[]).await;
+    let mut hub = OwnHub::start("kept-place", 3, &[]).await;
     let device = hub.device("kept-place").await;
     let (leader, other) = leader_and_other(&hub, device.partition).await;
     let mut peer = RawAmqp::device_with(&hub.node(other), &device, hub.trust().config());
@@ -157,7 +157,7 @@ async fn a_reader_finds_its_place_after_the_leader_has_died() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_policy_that_is_deleted_while_a_leader_is_dead_opens_nothing_any_more() {
-    let mut hub = OwnHub::start("kept-out", 62, 3, &[]).await;
+    let mut hub = OwnHub::start("kept-out", 3, &[]).await;
     let device = hub.device("kept-out").await;
     let (leader, other) = leader_and_other(&hub, device.partition).await;
     let client = hub.owner_at(other);
@@ -201,7 +201,7 @@ async fn what_a_device_acknowledged_in_any_order_does_not_come_again_though_the_
     const ABANDON_EACH: usize = 100;
     let room = MANY.to_string();
     let settings = [("LIMITS__MAX_DEVICEBOUND_MESSAGES", room.as_str())];
-    let mut hub = OwnHub::start("kept-acks", 73, 3, &settings).await;
+    let mut hub = OwnHub::start("kept-acks", 3, &settings).await;
     let device = hub.device("kept-acks").await;
     let (leader, other) = leader_and_other(&hub, device.partition).await;
     let client = hub.owner_at(other);

@@ -12,9 +12,12 @@ mod snapshot;
 
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::process::Command;
 use std::sync::LazyLock;
 
-use roost_chaos::harness::{DevCluster, DevFile, DevNode, Patience, ServiceClient, Trust};
+use roost_chaos::harness::{
+    DevCluster, DevFile, DevNode, Patience, ServiceClient, Trust, roost_binary,
+};
 
 pub(crate) use device::{ACCEPTED, NOT_AUTHORIZED, TestDevice, ask, ask_with, connack};
 pub(crate) use own_hub::OwnHub;
@@ -33,8 +36,8 @@ pub(crate) use snapshot::Snapshot;
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 10, 1);
 const NODES: usize = 3;
 
-/// For what happens within moments unless it never does.
-pub(crate) const SOON: Patience = Patience::seconds(20);
+/// Guards against a hang. It stays below the 60 s of a message lock, whose expiry could hide a missed delivery.
+pub(crate) const SOON: Patience = Patience::seconds(50);
 
 /// Held by whoever reads feedback: there is one queue of it in a hub.
 pub(crate) static FEEDBACK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
@@ -51,10 +54,17 @@ pub(crate) static AUTHORITIES: tokio::sync::Mutex<()> = tokio::sync::Mutex::cons
 /// Nobody drops it: the cluster ends because this process does.
 static CLUSTER: LazyLock<DevCluster> = LazyLock::new(|| {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("it");
-    match DevCluster::start(&folder, NODES, FIRST_ADDRESS) {
-        Ok(cluster) => cluster,
-        Err(error) => panic!("no cluster to test: {error:#}"),
-    }
+    let cluster = DevCluster::start(&folder, NODES, FIRST_ADDRESS)
+        .unwrap_or_else(|error| panic!("no cluster to test: {error:#}"));
+    // Tests read feedback one at a time, and each would wait for the default of 15 s.
+    let output = Command::new(roost_binary().unwrap())
+        .args(["hub", "set", "limits.feedback_batch_seconds=1"])
+        .env_clear()
+        .env("ROOST_DATA", &folder)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    cluster
 });
 
 pub(crate) fn cluster() -> &'static DevCluster {

@@ -1,26 +1,27 @@
 //! Zones and self-healing, with nodes of their own.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::path::Path;
 
 use reqwest::Method;
 use roost_chaos::harness::{
-    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Patience, ServiceClient, until,
+    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place, ServiceClient,
+    loopback_network, until,
 };
 use roost_model::{DeviceId, partition_of};
 use serde_json::{Value, json};
 
 const PARTITIONS: u16 = 4;
-const PATIENCE: Patience = Patience::seconds(90);
+const PATIENCE: Patience = Patience::seconds(180);
 const ZONES: [&str; 6] = ["north", "north", "east", "east", "west", "west"];
 
-/// One node for each name of a zone, from 127.0.40.`last` on.
-async fn start(name: &str, last: u8, zones: &[&str]) -> Fleet {
+/// One node for each name of a zone.
+async fn start(name: &str, zones: &[&str]) -> Fleet {
     let nodes = zones.len() as u64;
     let mut fleet = Fleet::prepare(FleetPlan {
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("it-{name}")),
-        first_address: Ipv4Addr::new(127, 0, 40, last),
+        first_address: loopback_network(&format!("it-{name}")),
         founders: nodes,
         most: nodes,
         partitions: PARTITIONS,
@@ -31,6 +32,17 @@ async fn start(name: &str, last: u8, zones: &[&str]) -> Fleet {
     })
     .unwrap();
     for (node, zone) in (1..).zip(zones) {
+        let IpAddr::V4(address) = fleet.mqtt_address(node).ip() else {
+            panic!("test nodes have IPv4 addresses");
+        };
+        // Healing must not depend on the free disk space of the test machine.
+        let launcher = ["env", "ROOST_NODE__PLACEMENT_RESERVE_BYTES=0"];
+        let place = Place {
+            address,
+            data: fleet.data(node),
+            launcher: launcher.map(String::from).into(),
+        };
+        fleet.place(node, place);
         fleet.set_zone(node, zone);
         fleet.start(node, 1..=nodes).unwrap();
     }
@@ -166,7 +178,7 @@ async fn until_blocks(fleet: &Fleet, node: u64, expected: usize) {
 
 #[tokio::test]
 async fn six_nodes_outlive_a_zone_and_heal_a_node_that_is_gone() {
-    let mut fleet = start("zones", 1, &ZONES).await;
+    let mut fleet = start("zones", &ZONES).await;
     let (hub, operator) = (fleet.service(1).unwrap(), fleet.operator(1));
     let is_settled = |status: &Value| is_spread(status) && status["problems"] == json!([]);
     let is_formed = |status: &Value| is_settled(status) && status["healing"]["enabled"] == true;
@@ -230,7 +242,7 @@ async fn six_nodes_outlive_a_zone_and_heal_a_node_that_is_gone() {
 
 #[tokio::test]
 async fn misspelt_zones_too_few_zones_and_a_lack_of_spare_nodes_are_named() {
-    let mut fleet = start("zone-warnings", 11, &["rack-1", "rack-1", "Rack1"]).await;
+    let mut fleet = start("zone-warnings", &["rack-1", "rack-1", "Rack1"]).await;
     let (hub, operator) = (fleet.service(1).unwrap(), fleet.operator(1));
     let misspelt = "zones Rack1 (node 3) and rack-1 (nodes 1, 2) count as two";
     until_warned(&fleet, "notes", misspelt).await;

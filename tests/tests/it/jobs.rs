@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::{TestDevice, owner};
 
-const TIMEOUT: Patience = Patience::seconds(60);
+const TIMEOUT: Patience = Patience::seconds(180);
 
 /// Devices `{name}-0` and on, whose tag `fleet` is `name`; and the condition that selects them.
 async fn fleet(name: &str, count: usize) -> (Vec<TestDevice>, String) {

@@ -1,7 +1,6 @@
 //! A node's log under floods, and with a pipe that nobody reads.
 
 use std::io::{BufRead as _, BufReader, PipeReader};
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -10,7 +9,8 @@ use std::thread::JoinHandle;
 use futures::StreamExt as _;
 use reqwest::{Method, StatusCode};
 use roost_chaos::harness::{
-    EVERYTHING, Fleet, FleetPlan, Logs, Patience, ServiceClient, roost_binary, until,
+    EVERYTHING, Fleet, FleetPlan, Logs, Patience, ServiceClient, loopback_network, roost_binary,
+    until,
 };
 use roost_mqtt::client::{Client, QoS};
 use serde_json::Value;
@@ -27,10 +27,10 @@ struct PipedNode {
 }
 
 impl PipedNode {
-    async fn start(name: &str, last: u8) -> Self {
+    async fn start(name: &str) -> Self {
         let fleet = Fleet::prepare(FleetPlan {
             folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("it-{name}")),
-            first_address: Ipv4Addr::new(127, 0, 93, last),
+            first_address: loopback_network(&format!("it-{name}")),
             founders: 1,
             most: 1,
             partitions: 1,
@@ -59,7 +59,7 @@ impl PipedNode {
             lines: Arc::default(),
         };
         let probes = node.fleet.probes(1).unwrap();
-        probes.until_ready(Patience::seconds(90)).await.unwrap();
+        probes.until_ready(Patience::seconds(180)).await.unwrap();
         node
     }
 
@@ -95,7 +95,7 @@ impl PipedNode {
                 .success()
         );
         let exited = || std::future::ready(self.process.try_wait().unwrap().ok_or("it runs"));
-        let status = until("the node's exit", Patience::seconds(60), exited).await;
+        let status = until("the node's exit", Patience::seconds(180), exited).await;
         assert!(status.unwrap().success());
     }
 
@@ -132,7 +132,7 @@ impl Drop for PipedNode {
 
 #[tokio::test]
 async fn a_pipe_that_nobody_reads_stops_no_device_and_loses_no_audit_line() {
-    let mut node = PipedNode::start("log-stuck", 1).await;
+    let mut node = PipedNode::start("log-stuck").await;
     let device = node
         .owner
         .create_device(&"early".parse().unwrap())
@@ -183,7 +183,7 @@ async fn a_pipe_that_nobody_reads_stops_no_device_and_loses_no_audit_line() {
 #[tokio::test]
 async fn a_node_whose_pipe_is_stuck_exits_and_leaves_its_last_lines_in_the_data_folder() {
     const REQUESTS: usize = 1_000;
-    let mut node = PipedNode::start("log-exit", 2).await;
+    let mut node = PipedNode::start("log-exit").await;
     for number in 0..REQUESTS {
         assert!(node.audited_request(number).await.is_client_error());
     }
@@ -201,7 +201,7 @@ async fn a_node_whose_pipe_is_stuck_exits_and_leaves_its_last_lines_in_the_data_
 #[tokio::test]
 async fn repeated_lines_are_summed_up_and_each_is_counted_by_the_time_the_node_exits() {
     const REQUESTS: u64 = 1_600;
-    let mut node = PipedNode::start("log-flood", 3).await;
+    let mut node = PipedNode::start("log-flood").await;
     let reader = node.read_log();
     let refused = async |request: reqwest::RequestBuilder, status| {
         let answer = request.send().await.unwrap();

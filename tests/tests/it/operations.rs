@@ -18,7 +18,7 @@ async fn probe(index: usize, path: &str) -> (u16, String) {
     let _ = owner(index);
     let http = reqwest::Client::builder()
         .no_proxy()
-        .timeout(Duration::from_secs(10))
+        .timeout(Duration::from_secs(60))
         .build();
     let answer = http.unwrap().get(url).send().await.unwrap();
     (answer.status().as_u16(), answer.text().await.unwrap())
@@ -63,7 +63,7 @@ async fn log(hub: &OwnHub, id: u64, partition: u16) -> Result<(u64, u64), String
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_away_goes_on_from_the_log() {
     let settings = [("CLUSTER__RAFT__LOG_BYTES_FOR_ABSENT", "1000000000")];
-    let mut hub = OwnHub::start("absent", 47, 3, &settings).await;
+    let mut hub = OwnHub::start("absent", 3, &settings).await;
     let device = hub.device("absent").await;
     let options = hub
         .trust()
@@ -84,7 +84,7 @@ async fn a_node_that_was_away_goes_on_from_the_log() {
     hub.start_again(3);
     let caught_up = until(
         "a node that has caught up",
-        Patience::seconds(60),
+        Patience::seconds(180),
         async || match log(&hub, 3, device.partition).await? {
             (has, purged) if has >= end => Ok(purged),
             (has, _) => Err(format!("it has {has} of {end} entries")),

@@ -14,7 +14,7 @@ const DEVICES: usize = 1400;
 
 #[tokio::test]
 async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
-    let mut hub = OwnHub::start("overload", 200, 3, &[("SESSIONS__SESSION_GRACE", "2s")]).await;
+    let mut hub = OwnHub::start("overload", 3, &[("SESSIONS__SESSION_GRACE", "2s")]).await;
     let host = hub.device("first").await.credential.host.to_string();
     let [mut staying, mut lost] = [1, 3].map(|node| {
         let names = Vec::from_iter((0..DEVICES).map(|number| format!("at-{node}-{number}")));
@@ -33,7 +33,7 @@ async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
     send_all(peer, names);
     let ended = until(
         "the end of the dead node's sessions",
-        Patience::seconds(90),
+        Patience::seconds(180),
         async || {
             let statistics = hub.call(Method::GET, "/statistics/service", None).await;
             let connected = &statistics["connectedDeviceCount"];

@@ -63,18 +63,11 @@ fn the_board_filters_by_hub_exactly_the_metrics_that_have_the_label() {
 
 #[test]
 fn the_alerts_pass_their_tests_in_prometheus() {
-    // It comes with Debian's package of the server, which a developer's machine is spared.
-    let Ok(output) = Command::new("promtool")
+    let output = Command::new("promtool")
         .args(["test", "rules"])
         .arg(tree::root().join(RULE_TESTS))
         .output()
-    else {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "`make setup` installs promtool"
-        );
-        return;
-    };
+        .expect("promtool is not installed; `make setup` installs it");
     assert!(
         output.status.success(),
         "{}",
@@ -88,6 +81,8 @@ fn a_package_has_all_that_a_server_needs() {
     let output = Command::new(tree::root().join("scripts/package.sh"))
         .arg(roost_binary().unwrap())
         .arg(&to)
+        // Only the contents are checked, and xz is slow at its default level.
+        .env("DPKG_DEB_COMPRESSOR_LEVEL", "0")
         .output()
         .unwrap();
     assert!(

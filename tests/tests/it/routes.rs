@@ -22,22 +22,22 @@ use serde_json::{Value, json};
 
 use crate::fixture::{OwnHub, TestDevice};
 
-const PATIENCE: Patience = Patience::seconds(90);
+const PATIENCE: Patience = Patience::seconds(180);
 
 /// One node whose `folder://` endpoints write to `routed` in its folder.
-async fn hub(name: &str, last: u8) -> OwnHub {
+async fn hub(name: &str) -> OwnHub {
     let settings = [
         ("ROUTING__FOLDER", "routed"),
         ("SESSIONS__RETENTION_INTERVAL", "1s"),
     ];
-    let hub = OwnHub::start(name, last, 1, &settings).await;
+    let hub = OwnHub::start(name, 1, &settings).await;
     fs::create_dir_all(hub.folder().join("routed")).unwrap();
     hub
 }
 
 /// Starts a server beside the hub's node.
 async fn target(hub: &OwnHub, name: &str) -> Target {
-    let started = Target::start(name, &hub.node(1).address.to_string(), hub.folder()).await;
+    let started = Target::start(name, &hub.host(), hub.folder()).await;
     started.unwrap().unwrap_or_else(|program| {
         panic!("{program} is missing; scripts/setup.sh servers installs it")
     })

@@ -17,7 +17,7 @@ const KEY = crypto.randomBytes(32).toString('base64');
 
 /** Reads until the result is accepted, and returns it. */
 async function poll(read, accept) {
-  const deadline = Date.now() + 60000;
+  const deadline = Date.now() + 180000;
   for (;;) {
     const found = await read();
     if (accept(found)) return found;

@@ -13,7 +13,7 @@ exports.arguments = () => {
 };
 
 /** Resolves once `condition` holds; it is looked at whenever `emitter` says something, too. */
-exports.until = async (what, condition, milliseconds = 40000) => {
+exports.until = async (what, condition, milliseconds = 50000) => {
   const deadline = Date.now() + milliseconds;
   while (!condition()) {
     if (Date.now() > deadline) throw new Error(`gave up waiting for ${what}`);

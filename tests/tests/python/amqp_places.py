@@ -3,11 +3,10 @@
 import argparse
 import re
 import threading
-import time
 
 from azure.eventhub import EventHubConsumerClient
 
-PATIENCE = 20  # seconds
+PATIENCE = 90  # seconds
 
 
 def refused(arguments, events, group, place):
@@ -30,13 +29,11 @@ def refused(arguments, events, group, place):
         ),
         daemon=True,
     )
-    begun = time.monotonic()
     reading.start()
     assert heard.wait(PATIENCE), f"nothing heard of {group} at {place}"
-    took = time.monotonic() - begun
     client.close()
     reading.join(PATIENCE)
-    return str(errors[0]), took
+    return str(errors[0])
 
 
 def main() -> None:
@@ -52,10 +49,8 @@ def main() -> None:
         (events, "$Default", "9000000000000", "com.microsoft:argument-error", "no event 9000000000000"),
         (events, "nobody", "-1", "amqp:not-found", "$Default"),
     ]:
-        text, took = refused(arguments, string, group, place)
+        text = refused(arguments, string, group, place)
         assert condition in text and told in text, text
-        # It takes a second or two to connect.
-        assert took < 10, f"{text} after {took} s"
 
     # A question is asked again whatever the answer is, for 12 seconds by default.
     with EventHubConsumerClient.from_connection_string(

@@ -66,7 +66,7 @@ def main() -> None:
 
     device.on_message_received = on_message
     device.connect()
-    assert done.wait(30), got
+    assert done.wait(90), got
     for name in names:
         body, properties = got[name]
         assert body == f"body of {name}" and properties["own"] == "x", got[name]

@@ -40,7 +40,7 @@ def read(arguments, position, inclusive, wanted, meanwhile=lambda: None):
         daemon=True,
     )
     reading.start()
-    deadline = time.monotonic() + 40
+    deadline = time.monotonic() + 120
     # The client hands nothing on while frames keep coming, up to 300 of them.
     while not done.wait(1):
         meanwhile()

@@ -59,7 +59,7 @@ class Hub:
 
 
 def poll(read, accept):
-    deadline = time.monotonic() + 60
+    deadline = time.monotonic() + 180
     while not accept(found := read()):
         assert time.monotonic() < deadline, f"gave up waiting: {found}"
         time.sleep(0.05)

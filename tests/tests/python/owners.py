@@ -42,14 +42,14 @@ class Reader:
             self.ended.set()
 
     def reads(self):
-        deadline = time.monotonic() + 40
+        deadline = time.monotonic() + 120
         while not self.heard.wait(0.1):
             assert not self.ended.is_set(), f"does not read: {self.error!r}"
             assert time.monotonic() < deadline, "no event in time"
         return self
 
     def loses(self, condition):
-        assert self.ended.wait(40), f"still reads, and should hear {condition}"
+        assert self.ended.wait(90), f"still reads, and should hear {condition}"
         text = f"{self.error!r} {getattr(self.error, 'details', '')}"
         assert condition in text, text
         self.close()

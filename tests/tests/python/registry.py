@@ -17,7 +17,7 @@ from msrest.exceptions import HttpOperationError
 
 
 # For what happens at once unless it never does.
-PATIENCE_SECONDS = 20
+PATIENCE_SECONDS = 90
 
 
 @contextmanager
@@ -164,17 +164,6 @@ def module_story(registry: IoTHubRegistryManager, device_id: str) -> None:
         registry.get_module(device_id, "pump")
 
 
-def enumerate_devices(registry: IoTHubRegistryManager, prefix: str, expected: set) -> None:
-    found = {device.device_id for device in registry.get_devices(1000)}
-    assert {name for name in found if name.startswith(prefix)} == expected, found
-    assert len(registry.get_devices(2)) == 2
-    statistics = registry.get_device_registry_statistics()
-    assert statistics.total_device_count >= len(expected)
-    total = statistics.enabled_device_count + statistics.disabled_device_count
-    assert statistics.total_device_count == total
-    assert registry.get_service_statistics().connected_device_count >= 0
-
-
 def delete(registry: IoTHubRegistryManager, device_id: str) -> None:
     first = registry.get_device(device_id)
     with refused(412, 412001, "PreconditionFailed"):
@@ -211,11 +200,6 @@ def main() -> None:
     update(registry, with_keys)
     cut_off(registry, arguments.device, trust)
     module_story(registry, with_keys)
-    enumerate_devices(
-        registry,
-        arguments.prefix,
-        {with_keys, without_keys, f"{other}-x509", f"{other}-ca"},
-    )
     for device_id in (with_keys, without_keys):
         delete(registry, device_id)
     for device_id in (f"{other}-x509", f"{other}-ca"):

@@ -6,13 +6,14 @@ whether all of them are stored. The SDK renews a token two minutes before its en
 """
 
 import argparse
+import faulthandler
 import json
 import time
 
 from azure.iot.device import IoTHubDeviceClient, Message
 
 # Between two messages.
-PAUSE_SECONDS = 0.005
+PAUSE_SECONDS = 0.02
 # Should the SDK not renew at all.
 PATIENCE_SECONDS = 120
 
@@ -28,8 +29,13 @@ def main() -> None:
     with open(arguments.ca, encoding="ascii") as file:
         trust = file.read()
     device = IoTHubDeviceClient.create_from_connection_string(
-        arguments.connection_string, server_verification_cert=trust, sastoken_ttl=arguments.ttl
+        arguments.connection_string,
+        server_verification_cert=trust,
+        sastoken_ttl=arguments.ttl,
+        # Every renewal must succeed at the first attempt: the script times out before the SDK would retry.
+        connection_retry_interval=3600,
     )
+    faulthandler.dump_traceback_later(2 * PATIENCE_SECONDS, exit=True)
     connections = []
 
     def changed() -> None:

@@ -10,7 +10,7 @@ from azure.iot.hub import IoTHubRegistryManager
 from azure.iot.hub.models import Twin, TwinProperties
 
 MODULE = "meter"
-PATIENCE = 30
+PATIENCE = 90
 
 
 class Device:

@@ -65,7 +65,7 @@ fn assert_alive_and_strict(peer: &mut Peer, unsettled: &mut BTreeSet<u32>) {
 
 #[tokio::test]
 async fn a_partition_that_stores_nothing_takes_credit_from_its_own_devices_only() {
-    let hub = OwnHub::start("backlog", 33, 3, &[]).await;
+    let hub = OwnHub::start("backlog", 3, &[]).await;
     let devices = neighbours(&hub).await;
     let trust = hub.trust().config();
     let mut peer = Peer::open(hub.node(1).amqp_address(), trust, PATIENCE).unwrap();

@@ -52,7 +52,7 @@ fn read(mut peer: Peer) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_read_from_disk_for_a_reader_who_does_not_listen() {
-    let hub = OwnHub::start("deaf", 65, 1, &[]).await;
+    let hub = OwnHub::start("deaf", 1, &[]).await;
     let device = hub.device("deaf").await;
     let mut sender = RawAmqp::device_with(&hub.node(1), &device, hub.trust().config());
     for number in 0..EVENTS {

@@ -129,7 +129,7 @@ async fn a_message_whose_lock_has_lapsed_while_it_waited_for_credit_can_be_compl
         devicebound_lock_seconds: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("credit", 66, &limits).await;
+    let hub = OwnHub::limited("credit", &limits).await;
     let device = hub.device("credit").await;
     let mut peer = RawAmqp::device_with(&hub.node(1), &device, hub.trust().config());
     peer.attached(&devicebound(&device)).unwrap();

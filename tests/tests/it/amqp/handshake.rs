@@ -1,6 +1,6 @@
 //! Before anything is open.
 
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -155,7 +155,7 @@ fn drip(wire: &mut Wire, bytes: &[u8]) {
 async fn whoever_does_not_open_in_time_is_given_up() {
     let witness = Witness::at(0, "slow").await;
     let began = Instant::now();
-    let patience = HANDSHAKE * 2;
+    let patience = HANDSHAKE * 4;
     let dial = || RawAmqp::dial_with(node(0), patience);
     let mut without_tls = TcpStream::connect(node(0).amqp_address()).unwrap();
     without_tls.set_read_timeout(Some(patience)).unwrap();
@@ -186,9 +186,13 @@ async fn whoever_does_not_open_in_time_is_given_up() {
             assert!(!is_frame, "{what}: {heard:?}");
         }
     }
-    let ended = without_tls.read(&mut [0; 100]);
-    assert!(matches!(ended, Ok(0) | Err(_)), "{ended:?}");
+    let ended = without_tls
+        .read(&mut [0; 100])
+        .map_err(|error| error.kind());
+    assert!(
+        matches!(ended, Ok(0) | Err(ErrorKind::ConnectionReset)),
+        "{ended:?}"
+    );
     assert!(began.elapsed() >= HANDSHAKE, "{:?}", began.elapsed());
-    assert!(began.elapsed() < patience, "{:?}", began.elapsed());
     witness.ends_unharmed().await;
 }

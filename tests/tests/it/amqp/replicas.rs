@@ -15,7 +15,7 @@ use roost_mqtt::client::{Client, QoS};
 
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 13, 1);
 const NODES: usize = 4;
-const PATIENCE: Patience = Patience::seconds(60);
+const PATIENCE: Patience = Patience::seconds(180);
 const LINK: u32 = 20;
 const PAGES: usize = 20;
 

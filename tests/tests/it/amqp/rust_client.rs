@@ -12,11 +12,10 @@ const EVENTS: usize = 20;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
+#[ignore = "needs ROOST_RUST_CLIENT: the program built from tests/clients/rust"]
 async fn the_event_hubs_client_for_rust_reads_a_partition() {
-    let Some(program) = std::env::var_os("ROOST_RUST_CLIENT") else {
-        println!("skipped: ROOST_RUST_CLIENT names no program");
-        return;
-    };
+    let program = std::env::var_os("ROOST_RUST_CLIENT")
+        .expect("ROOST_RUST_CLIENT must name the program built from tests/clients/rust");
     let device = TestDevice::create("amqp-rust-client").await;
     let client = device.client(node(1)).await.unwrap();
     let topic = device.topic();

@@ -12,7 +12,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// close frame: amqp/rhea, `lib/connection.js` (`non_fatal_errors`).
 #[tokio::test]
 async fn a_client_that_slept_finds_its_line_cut_and_no_error_that_keeps_it_away() {
-    let hub = OwnHub::start("silence", 112, 1, &[("AMQP__IDLE_TIMEOUT", "2s")]).await;
+    let hub = OwnHub::start("silence", 1, &[("AMQP__IDLE_TIMEOUT", "2s")]).await;
     let device = hub.device("sleeper").await;
     let address = hub.node(1).amqp_address();
     let mut peer = Peer::open(address, hub.trust().config(), PATIENCE).unwrap();

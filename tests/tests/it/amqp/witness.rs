@@ -9,7 +9,7 @@ use roost_chaos::harness::until;
 use crate::fixture::{RawAmqp, SOON, TestDevice, accepted, cluster, node};
 
 /// Between two messages: enough of them to notice a pause, few enough to read them all back.
-const PACE: Duration = Duration::from_millis(25);
+const PACE: Duration = Duration::from_millis(100);
 
 /// A device on the same node whose telemetry goes on whatever others do there.
 pub(super) struct Witness {

@@ -11,8 +11,8 @@ use crate::c2d::back_end::{assert_refused, complete, enqueue, expiry, receive, s
 use crate::fixture::{FEEDBACK, TestDevice, owner};
 
 const PATH: &str = "/messages/serviceBound/feedback";
-/// Feedback waits 15 seconds for company.
-const LATER: Patience = Patience::seconds(60);
+/// Longer than the lock on a batch of feedback.
+const LATER: Patience = Patience::seconds(120);
 
 async fn ask(at: usize) -> Response {
     owner(at)

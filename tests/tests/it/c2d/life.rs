@@ -139,7 +139,7 @@ async fn a_lock_runs_out_without_counting_and_is_lost_then() {
 #[tokio::test]
 async fn a_message_expires_and_becomes_a_dead_letter() {
     let device = TestDevice::create("c2d-expire").await;
-    let soon = expiry(Duration::from_secs(1));
+    let soon = expiry(Duration::from_secs(4));
     enqueue(0, &device, &[("iothub-expiry", &soon)], "a").await;
     assert_eq!(dead_letters(&device, 1).await, ["Expired"]);
     assert!(receive(0, &device, "").await.is_none());

@@ -85,7 +85,6 @@ async fn feedback_is_told_once() {
     let message = receive(0, &device, "").await.unwrap();
     assert_eq!(complete(0, &device, &message.lock).await, 204);
 
-    // Feedback waits 15 seconds for company.
     let told = roost(&["c2d", "feedback", "--wait", "20s"]).await;
     let line = told.lines().find(|line| line.ends_with("cli-42"));
     let line = line.unwrap_or_else(|| panic!("{told}"));

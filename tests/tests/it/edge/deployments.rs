@@ -38,8 +38,8 @@ async fn create(hub: &OwnHub, id: &str, priority: &str, content: &str) {
     roost(hub, &line).await.unwrap();
 }
 
-async fn hub_with_gateway(name: &str, last: u8) -> OwnHub {
-    let hub = OwnHub::start(name, last, 1, &[]).await;
+async fn hub_with_gateway(name: &str) -> OwnHub {
+    let hub = OwnHub::start(name, 1, &[]).await;
     roost(&hub, &["device", "create", "gateway", "--edge"])
         .await
         .unwrap();
@@ -79,7 +79,7 @@ async fn report_status(hub: &OwnHub, code: u16) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn layers_lie_on_the_highest_base_and_take_their_modules_with_them() {
-    let hub = hub_with_gateway("edge-layers", 218).await;
+    let hub = hub_with_gateway("edge-layers").await;
     let newer = json!({"modulesContent": {
         "$edgeAgent": {"properties.desired.modules.filter.settings.image": "filter:2.0"},
         "filter": {"properties.desired.threshold": 30}}});
@@ -185,7 +185,7 @@ async fn layers_lie_on_the_highest_base_and_take_their_modules_with_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_modules_of_one_device_are_set_all_or_not_at_all() {
-    let hub = hub_with_gateway("edge-modules", 219).await;
+    let hub = hub_with_gateway("edge-modules").await;
     let set = async |device: &str, content: &str| {
         roost(
             &hub,

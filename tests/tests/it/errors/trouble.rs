@@ -12,13 +12,13 @@ use crate::fixture::{ACCEPTED, OwnHub, TestDevice, assert_refusal, refused};
 
 /// CONNACK: the server is unavailable (MQTT 3.1.1, 3.2.2.3).
 const UNAVAILABLE: u8 = 3;
-const RECOVERY: Patience = Patience::seconds(60);
+const RECOVERY: Patience = Patience::seconds(180);
 /// More messages for one device at once than can be under way.
 const BURST: usize = 500;
 
 #[tokio::test]
 async fn without_a_majority_the_hub_is_unavailable_and_afterwards_it_is_not() {
-    let hub = OwnHub::start("trouble", 20, 3, &[]).await;
+    let hub = OwnHub::start("trouble", 3, &[]).await;
     let device = hub.device("before").await;
     let code = ErrorCode::ServiceUnavailable;
 
@@ -94,7 +94,7 @@ async fn burst(owner: &ServiceClient, device: &TestDevice) -> Option<Response> {
 #[tokio::test]
 async fn more_messages_for_one_device_at_once_than_can_be_under_way_are_answered_with_busy() {
     let settings = [("LIMITS__MAX_DEVICEBOUND_MESSAGES", "1000000")];
-    let hub = OwnHub::start("busy", 24, 3, &settings).await;
+    let hub = OwnHub::start("busy", 3, &settings).await;
     let owner = hub.owner();
     for attempt in 1.. {
         let device = device_at_home(&hub, attempt).await;

@@ -35,10 +35,10 @@ struct Story {
 }
 
 impl Story {
-    async fn begin(name: &str, address: u8) -> Self {
+    async fn begin(name: &str) -> Self {
         let room = MANY.to_string();
         let settings = [("LIMITS__MAX_DEVICEBOUND_MESSAGES", room.as_str())];
-        let hub = OwnHub::start(name, address, 3, &settings).await;
+        let hub = OwnHub::start(name, 3, &settings).await;
         let device = hub.device(name).await;
         let owner = hub.owner();
         let path = format!("/devices/{}/messages/devicebound", device.id);
@@ -123,7 +123,7 @@ impl Story {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_message_that_was_settled_over_amqp_runs_twice() {
-    let mut story = Story::begin("settled-amqp", 221).await;
+    let mut story = Story::begin("settled-amqp").await;
     let node = story.hub.node(story.edge);
     let mut peer = RawAmqp::device_with(&node, &story.device, story.hub.trust().config());
     let address = format!("/devices/{}/messages/devicebound", story.device.id);
@@ -169,7 +169,7 @@ async fn no_message_that_was_settled_over_amqp_runs_twice() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_message_that_was_settled_over_https_runs_twice() {
-    let mut story = Story::begin("settled-https", 224).await;
+    let mut story = Story::begin("settled-https").await;
     while story.left() > 0 {
         let mut group = Vec::new();
         for _ in 0..story.left().min(GROUP) {

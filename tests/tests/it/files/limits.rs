@@ -17,7 +17,7 @@ async fn set(hub: &OwnHub, files: Value) {
 
 #[tokio::test]
 async fn sizes_and_times_are_limited_by_the_settings() {
-    let hub = OwnHub::start("file-limits", 231, 1, &[]).await;
+    let hub = OwnHub::start("file-limits", 1, &[]).await;
     set(
         &hub,
         json!({ "max_file_size": "1 MB", "max_total_size": "1500 KB" }),
@@ -76,13 +76,7 @@ async fn sizes_and_times_are_limited_by_the_settings() {
 
 #[tokio::test]
 async fn a_full_disk_refuses_uploads_at_their_start_and_shows_in_the_status() {
-    let hub = OwnHub::start(
-        "file-disk",
-        232,
-        1,
-        &[("FILES__MIN_FREE_SPACE", "1000000GiB")],
-    )
-    .await;
+    let hub = OwnHub::start("file-disk", 1, &[("FILES__MIN_FREE_SPACE", "1000000GiB")]).await;
     let device = hub.device("camera").await;
     let start = post(&hub.owner(), &device, "", &json!({ "blobName": "a" }));
     refused("a device's upload", start, ErrorCode::IotHubQuotaExceeded).await;

@@ -2,12 +2,12 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
 
+use reqwest::Method;
 use roost_chaos::harness::{Probes, until};
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::fixture::{SOON, cluster, node, trust};
+use crate::fixture::{OwnHub, SOON, cluster, node, trust};
 
 /// Bytes that are read of a head before it is given up. What comes behind them would break the connection
 /// before the answer was read.
@@ -24,9 +24,7 @@ fn talk(mut stream: impl Read + Write, words: &[u8]) -> String {
 /// The HTTPS port of node 2, and who dials it.
 fn dial() -> (TcpStream, SocketAddr) {
     let socket = TcpStream::connect(node(1).https_address()).unwrap();
-    socket
-        .set_read_timeout(Some(Duration::from_secs(20)))
-        .unwrap();
+    socket.set_read_timeout(Some(SOON.limit)).unwrap();
     let own = socket.local_addr().unwrap();
     (socket, own)
 }
@@ -41,19 +39,19 @@ pub(super) fn talk_tls(words: &[u8]) -> (SocketAddr, String) {
 
 /// So many handshakes are under way at a time unless a listener says otherwise.
 const USUAL_HANDSHAKES: usize = 256;
-/// How long a node waits for one (`https.handshake_timeout`).
-const HANDSHAKE: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn connections_that_say_nothing_keep_nobody_out() {
-    let silent: Vec<_> = (0..=USUAL_HANDSHAKES).map(|_| dial()).collect();
-    let begin = Instant::now();
-    let (_, answer) = talk_tls(b"GET / HTTP/1.1\r\nHost: hub\r\nConnection: close\r\n\r\n");
-    assert!(answer.starts_with("HTTP/1.1 "), "{answer}");
-    assert!(
-        begin.elapsed() < HANDSHAKE,
-        "it waited for them to be given up"
-    );
+    // The silent connections never time out, so a response proves that the request did not wait for them.
+    let hub = OwnHub::start(
+        "silent-connections",
+        1,
+        &[("HTTPS__HANDSHAKE_TIMEOUT", "1h")],
+    )
+    .await;
+    let connect = |_| TcpStream::connect(hub.node(1).https_address()).unwrap();
+    let silent: Vec<_> = (0..=USUAL_HANDSHAKES).map(connect).collect();
+    hub.call(Method::GET, "/devices", None).await;
     drop(silent);
 }
 

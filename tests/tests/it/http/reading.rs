@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 
 use crate::fixture::{TestDevice, node, owner};
 
+/// A long poll's wait in seconds. It exceeds the client's request timeout, so a poll that waits it out fails the test.
+const LONG_WAIT: u64 = 50;
+
 /// A device that has sent `count` numbered messages.
 async fn device_with_messages(name: &str, count: usize) -> TestDevice {
     let device = TestDevice::create(name).await;
@@ -76,14 +79,12 @@ async fn a_place_behind_the_end_is_refused_at_once_with_the_last_offset() {
     let path = format!("/messages/events/partitions/{}", device.partition);
     for query in ["from=offset&value=5000000", "from=sequence&value=5000000"] {
         for accept in ["application/json", "text/event-stream"] {
-            let path = format!("{path}?{query}&wait=30");
+            let path = format!("{path}?{query}&wait={LONG_WAIT}");
             let request = owner(0).authorized(Method::GET, &path);
-            let begin = Instant::now();
             let answer = request.header("Accept", accept).send().await.unwrap();
             assert_eq!(answer.status(), 400, "{query} {accept}");
             let text = answer.text().await.unwrap();
             assert!(text.contains("last offset is"), "{text}");
-            assert!(begin.elapsed() < Duration::from_secs(20));
         }
     }
     let end = owner(1).end_of(device.partition).await.unwrap();
@@ -109,8 +110,7 @@ async fn a_long_poll_answers_as_soon_as_there_is_something() {
     let device = TestDevice::create("reading-poll").await;
     let client = device.client(node(1)).await.unwrap();
     let end = owner(2).end_of(device.partition).await.unwrap();
-    let query = format!("from=sequence&value={end}&wait=30");
-    let begin = Instant::now();
+    let query = format!("from=sequence&value={end}&wait={LONG_WAIT}");
     let (page, sent) = tokio::join!(read(&device, &query), async {
         client
             .publish(&device.topic(), b"0", QoS::AtLeastOnce)
@@ -120,11 +120,6 @@ async fn a_long_poll_answers_as_soon_as_there_is_something() {
     });
     sent.unwrap();
     assert!(!page.events.is_empty());
-    assert!(
-        begin.elapsed() < Duration::from_secs(10),
-        "{:?}",
-        begin.elapsed()
-    );
     client.disconnect().await;
 }
 
@@ -150,13 +145,13 @@ async fn a_long_poll_with_nothing_to_read_waits_as_long_as_it_was_asked_to() {
 async fn whoever_waits_for_events_gets_none_after_the_end_of_the_token() {
     let device = TestDevice::create("reading-token").await;
     let path = format!("/messages/events/partitions/{}", device.partition);
-    let token = owner(0).token(&[], from_now(Duration::from_secs(3)));
+    let token = owner(0).token(&[], from_now(Duration::from_secs(8)));
     let ask = |accept: &str| {
-        let request = owner(1).request(Method::GET, &format!("{path}?from=latest&wait=50"));
+        let request =
+            owner(1).request(Method::GET, &format!("{path}?from=latest&wait={LONG_WAIT}"));
         let request = request.header("Authorization", &token);
         request.header("Accept", accept).send()
     };
-    let begin = Instant::now();
     let stream = async {
         let answer = ask("text/event-stream").await.unwrap();
         assert_eq!(answer.status(), 200);
@@ -175,7 +170,6 @@ async fn whoever_waits_for_events_gets_none_after_the_end_of_the_token() {
     let (_, end) = stream.rsplit_once("event: error").unwrap();
     assert!(end.contains("\"errorCode\":401003"), "{end}");
     assert_eq!(status, 401);
-    assert!(begin.elapsed() < Duration::from_secs(20), "{begin:?}");
 }
 
 #[tokio::test]

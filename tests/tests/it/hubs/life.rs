@@ -14,7 +14,7 @@ use crate::fixture::{NOT_AUTHORIZED, Publish, RawAmqp, SOON, TestDevice, refused
 
 const MIB: u64 = 1 << 20;
 /// For a start, or a round of retention.
-const SLOWLY: Patience = Patience::seconds(90);
+const SLOWLY: Patience = Patience::seconds(180);
 
 #[tokio::test]
 async fn a_hub_is_created_backed_up_deleted_restored_and_rescued() {

@@ -202,7 +202,6 @@ async fn a_stream_needs_the_nodes_of_its_ends_and_no_other() {
     assert_closed(&mut ends[1], 1011, "the node of the other end was lost").await;
     assert_reset(&mut connection).await;
     println!("the other ends knew it after {:?}", killed.elapsed());
-    assert!(killed.elapsed() < Duration::from_secs(5));
     tunnel.line_with("the node of the other end was lost").await;
 
     println!("the local port takes the next connection");

@@ -117,7 +117,7 @@ async fn a_faulty_configuration_or_export_is_refused_with_its_cause() {
 
 #[tokio::test]
 async fn taken_and_unknown_ids_and_the_limit_of_jobs_have_their_codes() {
-    let hub = OwnHub::start("job-limits", 241, 1, &[]).await;
+    let hub = OwnHub::start("job-limits", 1, &[]).await;
     let mut job = twin_job("*", json!({"a": 1}));
     job["startTime"] = "2999-01-01T00:00:00Z".into();
     let configuration = json!({"content": {"deviceContent": {"properties.desired.a": 1}}});

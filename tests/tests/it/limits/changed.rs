@@ -28,7 +28,7 @@ async fn assert_depth(hub: &OwnHub, depth: usize) {
 #[tokio::test]
 async fn a_changed_limit_holds_at_every_node_at_once_and_outlasts_them() {
     let of_the_files = [("LIMITS__MAX_TWIN_DEPTH", "11")];
-    let mut hub = OwnHub::start("changed", 40, 3, &of_the_files).await;
+    let mut hub = OwnHub::start("changed", 3, &of_the_files).await;
     hub.device("d").await;
     assert_depth(&hub, 11).await;
 
@@ -60,7 +60,7 @@ fn patch(hub: &OwnHub, changes: &Value) -> RequestBuilder {
 
 #[tokio::test]
 async fn connections_that_are_open_go_by_the_limit_of_the_moment() {
-    let hub = OwnHub::start("moment", 43, 1, &[]).await;
+    let hub = OwnHub::start("moment", 1, &[]).await;
     let device = hub.device("d").await;
     let (mut connection, code) = hub.connack(1, &device);
     assert_eq!(code, Some(ACCEPTED));
@@ -88,7 +88,7 @@ fn telemetry(hub: &OwnHub, device: &TestDevice, bytes: usize) -> RequestBuilder 
 #[tokio::test]
 async fn partitions_keep_and_tell_what_the_hub_is_told_to() {
     let often = [("SESSIONS__RETENTION_INTERVAL", "200ms")];
-    let hub = OwnHub::start("kept", 44, 1, &often).await;
+    let hub = OwnHub::start("kept", 1, &often).await;
 
     println!("events of the registry");
     hub.device("before").await;
@@ -137,7 +137,7 @@ async fn partitions_keep_and_tell_what_the_hub_is_told_to() {
 
 #[tokio::test]
 async fn a_hub_answers_to_its_new_name_and_to_the_old_one_while_that_is_an_alias() {
-    let hub = OwnHub::start("renamed", 45, 1, &[]).await;
+    let hub = OwnHub::start("renamed", 1, &[]).await;
     let device = hub.device("d").await;
     let before = hub.call(Method::GET, HUB, None).await;
     let renamed = taken("a name", patch(&hub, &json!({ "name": "new.example.com" }))).await;

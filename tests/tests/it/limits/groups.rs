@@ -31,7 +31,7 @@ async fn a_hub_has_as_many_consumer_groups_as_it_is_set_to() {
         max_consumer_groups: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("groups", 1, &limits).await;
+    let hub = OwnHub::limited("groups", &limits).await;
     let on = |method: Method, group: &str| hub.request(method, &path(group));
     let status = async |request: RequestBuilder| request.send().await.unwrap().status();
     // The default one is the third.

@@ -35,7 +35,7 @@ async fn as_many_paths_are_indexed_as_may_be_and_those_in_use_stay() {
         max_indexed_paths: 2,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("indexes", 4, &limits).await;
+    let hub = OwnHub::limited("indexes", &limits).await;
     until_indexed(&hub, "tags.a").await;
     until_indexed(&hub, "tags.b").await;
     for _ in 0..20 {

@@ -84,7 +84,7 @@ async fn messages_wait_lock_and_are_tried_again_as_the_hub_is_set_to() {
         max_dead_letters: 2,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("queues", 5, &limits).await;
+    let hub = OwnHub::limited("queues", &limits).await;
     let device = hub.device("queues").await;
 
     println!("what does not say how long it waits goes after devicebound_ttl_seconds");
@@ -166,7 +166,7 @@ async fn feedback_is_kept_and_offered_as_the_hub_is_set_to() {
         max_feedback_records: 2,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("feedback", 6, &limits).await;
+    let hub = OwnHub::limited("feedback", &limits).await;
     let device = hub.device("feedback").await;
     let begun = std::time::Instant::now();
     for id in ["one", "two", "three"] {
@@ -196,7 +196,7 @@ async fn feedback_that_nobody_reads_goes_after_the_time_that_is_set() {
         feedback_ttl_seconds: 1,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("unread", 7, &limits).await;
+    let hub = OwnHub::limited("unread", &limits).await;
     let device = hub.device("unread").await;
     complete(&hub, &device, "one").await;
     let gone = until("the end of the feedback", SOON, async || {

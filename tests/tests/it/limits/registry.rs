@@ -13,7 +13,7 @@ async fn a_hub_has_as_many_devices_and_modules_as_it_may_over_all_partitions() {
         max_identities: 12,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("identities", 2, &limits).await;
+    let hub = OwnHub::limited("identities", &limits).await;
     let put = |path: &str| hub.request(Method::PUT, path).json(&json!({}));
     for number in 0..11 {
         taken("a device", put(&format!("/devices/d{number}"))).await;
@@ -48,7 +48,7 @@ async fn a_list_and_a_page_have_as_many_rows_as_the_hub_allows_whatever_is_asked
         max_query_page: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("pages", 3, &limits).await;
+    let hub = OwnHub::limited("pages", &limits).await;
     for number in 0..4 {
         hub.device(&format!("d{number}")).await;
     }

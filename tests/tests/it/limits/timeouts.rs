@@ -24,7 +24,7 @@ async fn who_takes_too_long_is_not_waited_for() {
         ("AMQP__MAX_TOKENS", "2"),
         ("AMQP__PROOF_TIMEOUT", "5s"),
     ];
-    let hub = OwnHub::start("timeouts", 8, 1, &settings).await;
+    let hub = OwnHub::start("timeouts", 1, &settings).await;
     let node = hub.node(1);
     let token = hub.owner().token(&[], from_now(PATIENCE * 10));
 

@@ -44,7 +44,7 @@ async fn a_collector_that_is_busy_at_first_gets_each_record_once() {
         ("OTLP__ENDPOINT", endpoint.as_str()),
         ("OTLP__HEADERS__AUTHORIZATION", "Bearer t0ken"),
     ];
-    let hub = OwnHub::start("monitor-otlp", 189, 1, &settings).await;
+    let hub = OwnHub::start("monitor-otlp", 1, &settings).await;
     let _connection = attach(&hub, 1, &hub.device("lamp").await);
 
     let records = until("the records", SOON, async || {

@@ -6,7 +6,7 @@ use reqwest::{Method, Response};
 use roost_chaos::harness::ServiceClient;
 use serde_json::Value;
 
-const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(super) struct EventStream {
     response: Response,

@@ -31,7 +31,7 @@ async fn refusal(client: &ServiceClient, path: &str) -> (u32, String) {
 
 #[tokio::test]
 async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
-    let mut hub = OwnHub::start("monitor-feed", 170, 3, &[]).await;
+    let mut hub = OwnHub::start("monitor-feed", 3, &[]).await;
     let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
     let path = "/admin/events?device=lamp&category=Connections&category=C2DTwinOperations";
     let mut stream = EventStream::open(&hub.owner_at(3), path, None).await;
@@ -160,7 +160,7 @@ async fn a_reader_that_begins_without_a_quorum_gets_no_old_changes(hub: &mut Own
 
 #[tokio::test]
 async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
-    let hub = OwnHub::start("monitor-rights", 173, 1, &[]).await;
+    let hub = OwnHub::start("monitor-rights", 1, &[]).await;
     let _connection = attach(&hub, 1, &hub.device("lamp").await);
     get(&hub.owner(), "/twins/lamp").await;
     let all = "/admin/events?from=earliest&device=lamp";

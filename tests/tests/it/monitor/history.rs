@@ -15,7 +15,7 @@ async fn history(hub: &OwnHub, reason: Value) -> Value {
 
 #[tokio::test]
 async fn the_last_twenty_connections_are_kept_with_their_ends() {
-    let mut hub = OwnHub::start("monitor-history", 174, 3, &[]).await;
+    let mut hub = OwnHub::start("monitor-history", 3, &[]).await;
     let lamp = hub.device("lamp").await;
     assert_eq!(get(&hub.owner(), PATH).await["history"], json!([]));
 

@@ -27,7 +27,7 @@ async fn until_metric(hub: &OwnHub, series: &str, expected: f64) {
 
 #[tokio::test]
 async fn lag_follows_checkpoints_and_live_readers() {
-    let hub = OwnHub::start("monitor-lag", 180, 1, &[]).await;
+    let hub = OwnHub::start("monitor-lag", 1, &[]).await;
     let (owner, lamp) = (hub.owner(), hub.device("lamp").await);
     for group in ["billing", "live"] {
         let path = format!("/messages/events/consumerGroups/{group}");

@@ -29,7 +29,7 @@ fn burst(hub: &OwnHub, device: &TestDevice, count: u16) {
 
 #[tokio::test]
 async fn all_partitions_are_one_stream_that_is_filtered_and_resumed() {
-    let mut hub = OwnHub::start("monitor-telemetry", 177, 3, &[]).await;
+    let mut hub = OwnHub::start("monitor-telemetry", 3, &[]).await;
     let (owner, mut devices) = (hub.owner(), Vec::new());
     for number in 0..6 {
         devices.push(hub.device(&format!("lamp-{number}")).await);

@@ -51,7 +51,7 @@ async fn until_limited(hub: &OwnHub, setting: &str, limit: u64) {
 
 #[tokio::test]
 async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
-    let hub = OwnHub::start("throttle-sdks", 181, 1, &[]).await;
+    let hub = OwnHub::start("throttle-sdks", 1, &[]).await;
     let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
     let address = hub.node(1).address.to_string();
     let at_node = |text: String| text.replace(lamp.credential.host.as_str(), &address);
@@ -99,7 +99,7 @@ async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
 
 #[tokio::test]
 async fn a_hubs_limits_hold_over_all_its_nodes() {
-    let hub = OwnHub::start("throttle-hub", 182, 3, &[]).await;
+    let hub = OwnHub::start("throttle-hub", 3, &[]).await;
     let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
     let owners = [1, 2, 3].map(|node| hub.owner_at(node));
 
@@ -173,7 +173,7 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
 
 #[tokio::test]
 async fn an_owner_cannot_raise_or_switch_off_the_operators_ceiling() {
-    let hub = OwnHub::start("throttle-ceiling", 185, 1, &[]).await;
+    let hub = OwnHub::start("throttle-ceiling", 1, &[]).await;
     let lamp = hub.device("lamp").await;
     let key = roost(&hub, "cluster key").await;
     let operator = hub

@@ -93,10 +93,10 @@ async fn an_acknowledgement_on_a_later_connection_is_for_the_same_message() {
 #[tokio::test]
 async fn a_message_comes_again_on_the_same_connection_when_its_lock_lapses() {
     let limits = Limits {
-        devicebound_lock_seconds: 1,
+        devicebound_lock_seconds: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("lapse", 70, &limits).await;
+    let hub = OwnHub::limited("lapse", &limits).await;
     let device = hub.device("lapse").await;
     let (mut connection, code) = hub.connack(1, &device);
     assert_eq!(code, Some(ACCEPTED));
@@ -126,7 +126,7 @@ async fn a_message_comes_again_on_the_same_connection_when_its_lock_lapses() {
     });
     empty.await.unwrap();
     // longer than a lock
-    connection.expect_silence(Duration::from_millis(1_200));
+    connection.expect_silence(Duration::from_millis(3_200));
 }
 
 /// The real client, over hundreds of messages.

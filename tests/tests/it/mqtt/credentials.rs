@@ -173,7 +173,7 @@ async fn both_keys_and_a_policy_with_device_connect_open_the_door() {
 #[tokio::test]
 async fn a_session_ends_with_its_token() {
     let device = TestDevice::create("credentials-expiry").await;
-    let password = device.password(&device.credential.key, Duration::from_secs(3));
+    let password = device.password(&device.credential.key, Duration::from_secs(6));
     let mut connection = device.attach_with(node(2), &with_password(&device, &password));
     connection.expect_close().unwrap();
     assert_eq!(

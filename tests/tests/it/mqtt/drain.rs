@@ -24,6 +24,7 @@ async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instan
             break;
         }
         acknowledged = Instant::now();
+        tokio::time::sleep(PACE).await;
     }
     client.closed().await;
     (Instant::now(), acknowledged)
@@ -31,7 +32,7 @@ async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instan
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn devices_leave_one_after_the_other_and_are_served_until_then() {
-    let hub = OwnHub::start("drain", 46, 1, &[]).await;
+    let hub = OwnHub::start("drain", 1, &[]).await;
     let address = hub.node(1).mqtt_address();
     let devices = (0..DEVICES).map(async |number| {
         let device = hub.device(&format!("drain-{number}")).await.credential;
@@ -72,7 +73,7 @@ fn attach(hub: &OwnHub, node: u64, device: &TestDevice) -> RawMqtt {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_device_whose_node_dies_leaves_its_will() {
     let grace = [("SESSIONS__SESSION_GRACE", "2s")];
-    let mut hub = OwnHub::start("heirs", 50, 3, &grace).await;
+    let mut hub = OwnHub::start("heirs", 3, &grace).await;
     let (lost, safe) = (
         hub.device("heirs-lost").await,
         hub.device("heirs-safe").await,

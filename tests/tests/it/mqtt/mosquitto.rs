@@ -1,4 +1,4 @@
-//! Mosquitto's programs, where this machine has them: Debian's packages `mosquitto` and `mosquitto-clients`.
+//! Mosquitto's programs, from Debian's packages `mosquitto` and `mosquitto-clients`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -13,35 +13,14 @@ const BROKER: &str = "127.0.10.250";
 const PORT: &str = "11883";
 
 /// A program, where administrators' tools are, too.
-fn find(program: &str) -> Option<PathBuf> {
+fn find(program: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders =
         std::env::split_paths(&path).chain(["/usr/sbin".into(), "/usr/local/sbin".into()]);
     folders
         .map(|folder| folder.join(program))
         .find(|path| path.is_file())
-}
-
-struct Mosquitto {
-    broker: PathBuf,
-    publish: PathBuf,
-    subscribe: PathBuf,
-}
-
-/// None where something is missing.
-fn installed() -> Option<Mosquitto> {
-    let found = find("mosquitto")
-        .zip(find("mosquitto_pub"))
-        .zip(find("mosquitto_sub"));
-    let Some(((broker, publish), subscribe)) = found else {
-        println!("skipped: mosquitto and mosquitto-clients are not installed");
-        return None;
-    };
-    Some(Mosquitto {
-        broker,
-        publish,
-        subscribe,
-    })
+        .unwrap_or_else(|| panic!("{program} is not installed; `make setup` installs it"))
 }
 
 /// Runs a program to its end on another thread.
@@ -66,7 +45,6 @@ impl Drop for Broker {
 
 #[tokio::test]
 async fn the_command_line_clients_send_and_receive() {
-    let Some(programs) = installed() else { return };
     let device = TestDevice::create("mosquitto-client").await;
     let (ca, address) = (file().ca.display().to_string(), node(0).address.to_string());
     let (username, password) = (device.credential.username(), device.credential.token());
@@ -84,14 +62,14 @@ async fn the_command_line_clients_send_and_receive() {
         let mut arguments = device_of(&["-m", "hello", "-q", qos]);
         arguments.extend(["-t".to_owned(), topic.clone()]);
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-        run(&programs.publish, &arguments).await;
+        run(&find("mosquitto_pub"), &arguments).await;
     }
     assert_eq!(device.wait_for_events(2).await.len(), 2);
 
     enqueue(1, &device, &[], "heat").await;
-    let arguments = device_of(&["-t", "#", "-q", "1", "-C", "1", "-W", "20"]);
+    let arguments = device_of(&["-t", "#", "-q", "1", "-C", "1", "-W", "90"]);
     let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-    let received = run(&programs.subscribe, &arguments).await;
+    let received = run(&find("mosquitto_sub"), &arguments).await;
     assert_eq!(received.stdout, b"heat\n");
     wait_until_empty(&device).await;
 }
@@ -122,11 +100,10 @@ fn configuration(device: &TestDevice) -> String {
 
 #[tokio::test]
 async fn a_bridge_brings_telemetry_up_and_messages_down() {
-    let Some(programs) = installed() else { return };
     let device = TestDevice::create("mosquitto-bridge").await;
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("mosquitto.conf");
     std::fs::write(&path, configuration(&device)).unwrap();
-    let broker = Command::new(&programs.broker)
+    let broker = Command::new(find("mosquitto"))
         .arg("-c")
         .arg(&path)
         .stdout(Stdio::null())
@@ -137,7 +114,10 @@ async fn a_bridge_brings_telemetry_up_and_messages_down() {
     let local = ["-h", BROKER, "-p", PORT, "-q", "1"];
     let up = [&local[..], &["-t", "up/room=kitchen", "-m", "21"]].concat();
     let started = until("the broker", SOON, async || {
-        let sent = Command::new(&programs.publish).args(&up).output().unwrap();
+        let sent = Command::new(find("mosquitto_pub"))
+            .args(&up)
+            .output()
+            .unwrap();
         if sent.status.success() {
             Ok(())
         } else {
@@ -150,10 +130,10 @@ async fn a_bridge_brings_telemetry_up_and_messages_down() {
 
     // It waits in the hub until the bridge has subscribed, and in the broker until somebody has here.
     let keeps = [&local[..], &["-i", "local", "-c", "-t", "down/#"]].concat();
-    run(&programs.subscribe, &[&keeps[..], &["-E"]].concat()).await;
+    run(&find("mosquitto_sub"), &[&keeps[..], &["-E"]].concat()).await;
     enqueue(1, &device, &[], "heat").await;
-    let takes = [&keeps[..], &["-C", "1", "-W", "20"]].concat();
-    let received = run(&programs.subscribe, &takes).await;
+    let takes = [&keeps[..], &["-C", "1", "-W", "90"]].concat();
+    let received = run(&find("mosquitto_sub"), &takes).await;
     assert_eq!(received.stdout, b"heat\n");
     wait_until_empty(&device).await;
 }

@@ -42,9 +42,9 @@ async fn all_have(hub: &OwnHub, targets: &mut [Target], count: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_endpoint_a_restore_and_a_replay_take_nothing_away() {
-    let mut hub = hub("routes-archive", 157).await;
+    let mut hub = hub("routes-archive").await;
     let keeps = |name: &str| ["folder", "minio", "azurite", "postgresql", "nats"].contains(&name);
-    let mut targets = Target::start_chosen_among(keeps, "127.0.11.157", hub.folder())
+    let mut targets = Target::start_chosen_among(keeps, &hub.host(), hub.folder())
         .await
         .unwrap();
     let device = hub.device("pump").await;

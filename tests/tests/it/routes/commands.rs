@@ -53,7 +53,7 @@ fn bodies(temperatures: &[u64]) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_makes_a_route_pauses_it_replays_it_and_finds_it_after_a_restore() {
-    let mut hub = hub("routes-commands", 152).await;
+    let mut hub = hub("routes-commands").await;
     let device = hub.device("pump").await;
     send(&hub, &device, &[], &bodies(&[81])).await;
 

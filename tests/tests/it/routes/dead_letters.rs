@@ -29,7 +29,7 @@ async fn until_dead_letters(hub: &OwnHub, endpoint: &str, count: usize) -> Vec<V
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_after_a_restore() {
-    let mut hub = hub("routes-dead-letters", 234).await;
+    let mut hub = hub("routes-dead-letters").await;
     let (mut hook, pump) = (
         target(&hub, "webhook-batches").await,
         hub.device("pump").await,
@@ -103,7 +103,7 @@ async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_aft
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_of_an_archive_get_a_file_and_an_import_names_what_it_removes() {
-    let hub = hub("routes-resend", 235).await;
+    let hub = hub("routes-resend").await;
     says(&hub, "endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 1 --max-message-size 100", "created").await;
     says(&hub, "route create all --endpoint archive", "created").await;
     refuses(&hub, "endpoint resend archive", "has no dead letter").await;

@@ -23,12 +23,12 @@ async fn put(hub: &OwnHub, document: &Value, etag: &str) -> (u16, String, String
     )
 }
 
-fn document() -> Value {
+fn document(hub: &OwnHub) -> Value {
     let folder = |name: &str| json!({"name": name, "url": format!("folder://{name}"), "encoding": "json", "batchFrequencyInSeconds": 1});
     json!({
         "endpoints": {
             "objects": [folder("hot"), folder("rest"), folder("audit")],
-            "http": [{"name": "unused", "url": "https://127.0.11.151:9/", "token": "hush"}],
+            "http": [{"name": "unused", "url": format!("https://{}:9/", hub.host()), "token": "hush"}],
             "cosmosDBSqlContainers": [],
         },
         "routes": [
@@ -43,14 +43,14 @@ fn document() -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn routes_are_written_as_a_whole_and_select_from_all_sources() {
-    let hub = hub("routes-document", 151).await;
+    let hub = hub("routes-document").await;
     let first = hub
         .request(Method::GET, "/admin/routing")
         .send()
         .await
         .unwrap();
     let empty = first.headers()["etag"].to_str().unwrap().to_owned();
-    let (status, etag, shown) = put(&hub, &document(), &empty).await;
+    let (status, etag, shown) = put(&hub, &document(&hub), &empty).await;
     assert!(
         status == 200 && shown.contains(r#""token":"****""#),
         "{shown}"
@@ -81,7 +81,7 @@ async fn routes_are_written_as_a_whole_and_select_from_all_sources() {
         ),
     ];
     for (pointer, value, cause) in faults {
-        let mut wrong = document();
+        let mut wrong = document(&hub);
         *wrong.pointer_mut(pointer).unwrap() = value;
         let (status, _, text) = put(&hub, &wrong, &etag).await;
         assert!(status == 400 && text.contains(cause), "{status} {text}");

@@ -34,14 +34,14 @@ fn routing(targets: &[Target]) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_endpoint_gets_its_messages_and_names_what_is_wrong() {
-    let hub = hub("routes-endpoints", 150).await;
-    let targets = Target::start_chosen("127.0.11.150", hub.folder()).await;
+    let hub = hub("routes-endpoints").await;
+    let targets = Target::start_chosen(&hub.host(), hub.folder()).await;
     check_all(&hub, targets.unwrap()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn so_does_every_endpoint_without_tls_self_signed_or_behind_a_proxy() {
-    let hub = hub("routes-variants", 156).await;
+    let hub = hub("routes-variants").await;
     let names = [
         "nginx",
         "plain-kafka",

@@ -7,12 +7,11 @@ use roost_chaos::harness::until;
 use super::commands::run;
 use super::{PATIENCE, hub};
 
-const ADDRESS: &str = "127.0.11.236";
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_further_hub_reaches_neither_the_node_nor_a_folder_that_is_not_its_own() {
-    let hub = hub("routes-further", 236).await;
-    let listener = std::net::TcpListener::bind((ADDRESS, 0)).unwrap();
+    let hub = hub("routes-further").await;
+    let address = hub.host();
+    let listener = std::net::TcpListener::bind((address.as_str(), 0)).unwrap();
     listener.set_nonblocking(true).unwrap();
     let foreign = hub.folder().join("routed/second.test");
     fs::create_dir_all(foreign.join("accounts")).unwrap();
@@ -31,13 +30,13 @@ async fn a_further_hub_reaches_neither_the_node_nor_a_folder_that_is_not_its_own
         .operator(1)
         .with_connection_string(recover(&["--cluster"]).await.trim());
     operator
-        .run(&["hub", "create", "second.test", "--alias", ADDRESS])
+        .run(&["hub", "create", "second.test", "--alias", &address])
         .await
         .unwrap();
     let key = recover(&["--hub", "second.test"]).await;
     let owner = hub
         .operator(1)
-        .with_connection_string(&key.trim().replace("second.test", ADDRESS));
+        .with_connection_string(&key.trim().replace("second.test", &address));
     let roost = async |line: &str| owner.run(&Vec::from_iter(line.split(' '))).await;
     let shows = async |endpoint: &str, part: &str| {
         let shown = until(part, PATIENCE, async || {

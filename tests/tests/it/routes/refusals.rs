@@ -1,11 +1,17 @@
 //! Whose fault a refusal is: the message's, which is dead-lettered, or the endpoint's, for which messages wait.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::commands::says;
 use super::{
     hub, numbered, numbers_at, route_all_to, send, sum, target, until_caught_up, until_health,
 };
+
+/// The hub ignores a success in another partition within one second of the first refusal, because that request may have
+/// been accepted before the endpoint broke. This is slightly longer, to allow for adjustments of the cluster's clock.
+const PROOF_MARGIN: Duration = Duration::from_millis(1_200);
 
 fn is_unhealthy(health: &Value) -> bool {
     health["healthStatus"] == "unhealthy"
@@ -19,7 +25,7 @@ pub(super) fn invalid(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_rows_is_noticed() {
-    let hub = hub("routes-table", 158).await;
+    let hub = hub("routes-table").await;
     let (mut table, device) = (target(&hub, "postgresql").await, hub.device("pump").await);
     route_all_to(&hub, &[&table]).await;
     send(&hub, &device, &[], &numbered([0])).await;
@@ -86,7 +92,7 @@ async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_ro
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_messages_are_dead_lettered_once_the_endpoint_takes_another_one() {
-    let hub = hub("routes-refusals", 231).await;
+    let hub = hub("routes-refusals").await;
     let (mut hook, pump) = (target(&hub, "webhook").await, hub.device("pump").await);
     let mut elsewhere = hub.device("valve").await;
     while elsewhere.partition == pump.partition {
@@ -102,11 +108,7 @@ async fn refused_messages_are_dead_lettered_once_the_endpoint_takes_another_one(
         (sum(&health, "backlog"), sum(&health, "setAsideCount")),
         (3, 0)
     );
-    let failed_at = health["lastKnownErrorTime"].clone();
-    until_health(&hub, "webhook", |health| {
-        health["lastKnownErrorTime"] != failed_at
-    })
-    .await;
+    tokio::time::sleep(PROOF_MARGIN).await;
     send(&hub, &elsewhere, &[], &numbered([3])).await;
     assert_eq!(dead().await, 3);
 

@@ -10,7 +10,7 @@ const CHUNK_BYTES: u64 = 9 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_retention_takes_is_counted_and_the_rest_is_delivered_in_files_of_bounded_size() {
-    let hub = hub("routes-retention", 153).await;
+    let hub = hub("routes-retention").await;
     let retention = json!({"retention": {"partition_size": "16MiB"}});
     hub.call(Method::PATCH, "/admin/hub", Some(&retention))
         .await;
@@ -66,7 +66,7 @@ async fn what_retention_takes_is_counted_and_the_rest_is_delivered_in_files_of_b
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_file_does_not_wait_for_the_end_of_its_span() {
-    let hub = hub("routes-full", 233).await;
+    let hub = hub("routes-full").await;
     let endpoint = json!({"name": "archive", "url": "folder://archive", "batchFrequencyInSeconds": 720, "maxChunkSizeInBytes": 1 << 20});
     let routing = json!({"endpoints": {"objects": [endpoint]}, "routes": [{"name": "all", "endpointNames": ["archive"]}]});
     hub.call(Method::PUT, "/admin/routing", Some(&routing))

@@ -27,8 +27,8 @@ fn parsed(body: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_or_invalid_by_itself() {
-    let hub = hub("routes-batches", 154).await;
-    let started = Target::start("small-kafka", "127.0.11.154", hub.folder()).await;
+    let hub = hub("routes-batches").await;
+    let started = Target::start("small-kafka", &hub.host(), hub.folder()).await;
     let mut target = started.unwrap().unwrap();
     let size = |number| if number == 17 { 20_000 } else { 5_000 };
     let mut bodies: Vec<_> = (0..60).map(|number| body(number, size(number))).collect();
@@ -60,9 +60,9 @@ async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_or_inva
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_of_several_parts_arrive_whole_also_if_they_come_to_one_name() {
-    let hub = hub("routes-parts", 155).await;
+    let hub = hub("routes-parts").await;
     let writes_files = |name: &str| ["folder", "minio", "azurite"].contains(&name);
-    let started = Target::start_chosen_among(writes_files, "127.0.11.155", hub.folder()).await;
+    let started = Target::start_chosen_among(writes_files, &hub.host(), hub.folder()).await;
     let targets = started.unwrap();
     // A part has 8 MiB, and a quarter of these bytes is compressed away.
     let bodies: Vec<_> = (0..100).map(|number| body(number, 250_000)).collect();

@@ -8,7 +8,7 @@ const DEVICES: u64 = 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_arrives_whole_and_once_through_an_endpoint_that_throttles() {
-    let hub = hub("routes-throttling", 232).await;
+    let hub = hub("routes-throttling").await;
     let (mut targets, mut each) = (vec![target(&hub, "nginx").await], 5);
     if has_all_servers() {
         targets.push(target(&hub, "small-rabbitmq").await);

@@ -8,11 +8,10 @@ use super::{PATIENCE, hub, send};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_undefined_condition_counts_once_however_often_its_page_is_read() {
-    let hub = hub("routes-undefined", 159).await;
+    let hub = hub("routes-undefined").await;
     let routing = |is_paused: bool| {
         // The hub's own address, where nobody listens on this port.
-        let endpoint =
-            json!({"name": "down", "url": "https://127.0.11.159:9/", "isPaused": is_paused});
+        let endpoint = json!({"name": "down", "url": format!("https://{}:9/", hub.host()), "isPaused": is_paused});
         let route = json!({"name": "hot", "condition": "$body.t > 80", "endpointNames": ["down"]});
         json!({"endpoints": {"http": [endpoint]}, "routes": [route]})
     };

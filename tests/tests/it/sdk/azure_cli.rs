@@ -13,13 +13,13 @@ use crate::fixture::{FEEDBACK, TestDevice, file};
 struct AzureCli(PathBuf);
 
 impl AzureCli {
-    /// None where no `az` is named.
-    fn named() -> Option<Self> {
+    fn from_environment() -> Self {
         let program = std::env::var_os("ROOST_AZ");
-        if program.is_none() {
-            println!("skipped: ROOST_AZ names no az with the extension azure-iot");
-        }
-        program.map(|program| Self(program.into()))
+        Self(
+            program
+                .expect("ROOST_AZ must name an az with the extension azure-iot")
+                .into(),
+        )
     }
 
     /// A command for the shared hub, which is known by its connection string alone.
@@ -70,8 +70,9 @@ impl AzureCli {
 }
 
 #[tokio::test]
+#[ignore = "needs ROOST_AZ: an az with the extension azure-iot"]
 async fn the_azure_cli_keeps_the_registry_and_twins() {
-    let Some(az) = AzureCli::named() else { return };
+    let az = AzureCli::from_environment();
     let (gateway, leaf) = ("az-gateway", "az-leaf");
     let create = "iot hub device-identity create";
     az.json(create, &["-d", gateway, "--edge-enabled"])
@@ -102,8 +103,9 @@ async fn the_azure_cli_keeps_the_registry_and_twins() {
 }
 
 #[tokio::test]
+#[ignore = "needs ROOST_AZ: an az with the extension azure-iot"]
 async fn the_azure_cli_talks_to_a_device_and_is_one() {
-    let Some(az) = AzureCli::named() else { return };
+    let az = AzureCli::from_environment();
     let _alone = FEEDBACK.lock().await;
     let device = TestDevice::create("az-device").await;
     let id = device.id.as_str();
@@ -129,8 +131,9 @@ async fn the_azure_cli_talks_to_a_device_and_is_one() {
 }
 
 #[tokio::test]
+#[ignore = "needs ROOST_AZ: an az with the extension azure-iot"]
 async fn the_azure_cli_sends_over_https() {
-    let Some(az) = AzureCli::named() else { return };
+    let az = AzureCli::from_environment();
     let device = TestDevice::create("az-https").await;
     let send = ["-d", device.id.as_str(), "--protocol", "http"];
     let send = [&send[..], &["--msg-count", "1", "--msg-interval", "1"]].concat();

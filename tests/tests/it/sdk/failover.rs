@@ -15,7 +15,7 @@ const DEVICES: usize = 8;
 const MESSAGES: usize = 150;
 /// Between messages of a device, so that they last as long as both kills.
 const PACE: Duration = Duration::from_millis(40);
-const PATIENCE: Patience = Patience::seconds(60);
+const PATIENCE: Patience = Patience::seconds(180);
 /// Events that the client asks for before it has handled them.
 const PREFETCH: usize = 300;
 

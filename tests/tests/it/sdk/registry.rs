@@ -1,6 +1,6 @@
 use super::method::service_string;
 use super::{node_js, python};
-use crate::fixture::{Places, TestDevice, file, node};
+use crate::fixture::{OwnHub, Places, TestDevice, file, node};
 
 /// The device that is cut off, its partition's leader and the back end are on three nodes.
 #[tokio::test]
@@ -13,8 +13,7 @@ async fn the_service_sdk_manages_identities_with_etags_and_errors_as_documented(
         "--connection-string".to_owned(),
         service_string(places.service),
         "--prefix".into(),
-        // Among the first thousand devices, which are all that a list has.
-        "a-sdk-reg".into(),
+        "sdk-reg".into(),
         "--device".into(),
         format!("{device_string};GatewayHostName={gateway}"),
         "--ca".into(),
@@ -22,6 +21,16 @@ async fn the_service_sdk_manages_identities_with_etags_and_errors_as_documented(
     ];
     let told = python::run("registry.py", &arguments).await.unwrap();
     assert_eq!(told.trim(), "ok");
+}
+
+/// A list has at most 1,000 devices, and the shared hub may have more.
+#[tokio::test]
+async fn the_service_sdk_lists_and_counts_devices() {
+    let hub = OwnHub::start("sdk-list", 1, &[]).await;
+    let ca = hub.folder().join("ca.pem");
+    let arguments = [hub.owner_connection_string()];
+    let output = python::run_with(&ca, "registry_list.py", &arguments).await;
+    assert_eq!(output.unwrap().trim(), "ok");
 }
 
 #[tokio::test]

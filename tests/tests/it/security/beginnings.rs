@@ -50,7 +50,8 @@ fn shake_hands(node: &DevNode, port: u16) -> std::io::Result<()> {
 /// Sends bytes and gives what the other side says until it has closed the connection.
 fn say(node: &DevNode, port: u16, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect((node.address, port)).unwrap();
-    socket.set_read_timeout(Some(SOON.limit)).unwrap();
+    // Below the hub's handshake timeout of 30 s, which closes connections too.
+    socket.set_read_timeout(Some(SOON.limit / 2)).unwrap();
     socket.write_all(bytes).unwrap();
     let mut answer = Vec::new();
     let _ = socket.read_to_end(&mut answer);
@@ -93,7 +94,7 @@ async fn a_load_balancer_without_the_setting_is_told_its_name() {
 
 #[tokio::test]
 async fn the_client_behind_a_load_balancer_stands_in_the_log() {
-    let hub = OwnHub::start("balanced", 120, 1, &[("PROXY__FROM", "127.0.0.1")]).await;
+    let hub = OwnHub::start("balanced", 1, &[("PROXY__FROM", "127.0.0.1")]).await;
     let node = hub.node(1);
     for port in ports(&node) {
         let client = format!("192.0.2.7:{port}");

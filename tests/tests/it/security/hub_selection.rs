@@ -31,7 +31,7 @@ struct Tenants {
 
 #[tokio::test]
 async fn a_connection_belongs_to_one_hub_and_ends_with_it() {
-    let node = OwnHub::start("hub-selection", 140, 1, &[]).await;
+    let node = OwnHub::start("hub-selection", 1, &[]).await;
     let key = node.call(Method::POST, "/admin/cluster/key", None).await;
     let operator = key["connectionString"].as_str().unwrap().parse().unwrap();
     let b = create_hub(&node, &operator, B).await;

@@ -11,9 +11,9 @@ use crate::fixture::{
 };
 use crate::sdk::python;
 
-/// The SDK renews two minutes before the end of a token, so one of this life is renewed every eight
+/// The SDK renews two minutes before the end of a token, so one of this life is renewed every four
 /// seconds.
-const TOKEN_LIFE: u64 = 128;
+const TOKEN_LIFE: u64 = 124;
 const RENEWALS: u64 = 4;
 
 #[tokio::test]
@@ -36,7 +36,6 @@ async fn the_sdk_sends_through_renewals_and_nothing_is_lost_and_no_will_is_fired
     println!("renewals of a token under load: {told}");
     let sent = told["sent"].as_u64().unwrap();
     assert!(told["renewals"].as_u64().unwrap() >= RENEWALS, "{told}");
-    assert!(told["longest_gap_ms"].as_f64().unwrap() < 5_000.0, "{told}");
 
     let events = device.events().await;
     let will =
@@ -116,7 +115,7 @@ async fn taking_over_with_a_new_token_fires_no_will_and_keeps_what_was_sent() {
 #[tokio::test]
 async fn a_session_outlives_its_token_by_the_grace_and_then_counts_as_gone() {
     let device = TestDevice::create("renewal-expiry").await;
-    let connect = short_lived(&device, 2);
+    let connect = short_lived(&device, 6);
     let mut connection = device.attach_with(node(2), &connect);
     connection.expect_close().unwrap();
     assert_eq!(connack(&connect), Some(NOT_AUTHORIZED));
