@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use roost_chaos::publish;
 use roost_engine::SeededBug;
 
 /// Seeds that are tried before a bug counts as not found.
@@ -25,10 +26,13 @@ fn broken(seed: u64, bug: Option<SeededBug>) -> Vec<String> {
     broken.map(str::to_owned).collect()
 }
 
-/// Wants a seed that breaks this promise (words of what the run says), and that nothing is
-/// broken by the same seed without the bug.
-fn assert_found(bug: SeededBug, promise: &str) {
-    let found = (1..=SEEDS).find_map(|seed| {
+/// Asserts that some seed reports a breach containing `promise` with the bug, and no breach without it.
+///
+/// `first_seed` found the bug last time and is tried first. A change to the hub or the simulation can invalidate it; the
+/// test then searches the other seeds and prints the replacement.
+fn assert_found(bug: SeededBug, first_seed: u64, promise: &str) {
+    let others = (1..=SEEDS).filter(|seed| *seed != first_seed);
+    let found = std::iter::once(first_seed).chain(others).find_map(|seed| {
         let mut broken = broken(seed, Some(bug)).into_iter();
         Some((seed, broken.find(|breach| breach.contains(promise))?))
     });
@@ -37,6 +41,12 @@ fn assert_found(bug: SeededBug, promise: &str) {
         panic!("no seed of {SEEDS} with {name} breaks the promise \"{promise}\"");
     };
     println!("{name}: seed {seed}: {breach}");
+    if seed != first_seed {
+        publish(&format!(
+            "{name}: change the first seed in {} from {first_seed} to {seed}",
+            file!()
+        ));
+    }
     assert_eq!(
         broken(seed, None),
         [""; 0],
@@ -47,48 +57,50 @@ fn assert_found(bug: SeededBug, promise: &str) {
 #[test]
 fn an_acknowledgement_before_the_fsync_is_found() {
     let promise = "replicas do not come to the same position";
-    assert_found(SeededBug::AckBeforeFsync, promise);
+    assert_found(SeededBug::AckBeforeFsync, 1, promise);
 }
 
 #[test]
 fn a_proposal_that_is_not_bound_to_its_term_is_found() {
     let promise = "what was decided in one term is not written in another";
-    assert_found(SeededBug::UnfencedProposal, promise);
+    assert_found(SeededBug::UnfencedProposal, 1, promise);
 }
 
 #[test]
 fn a_session_that_goes_on_after_it_was_replaced_is_found() {
     let promise = "the newest session of a device is the only one";
-    assert_found(SeededBug::UnfencedSession, promise);
+    assert_found(SeededBug::UnfencedSession, 1, promise);
 }
 
 #[test]
 fn a_read_at_a_leader_that_no_longer_leads_is_found() {
-    assert_found(SeededBug::StaleRead, "registers are linearizable");
+    assert_found(SeededBug::StaleRead, 2, "registers are linearizable");
 }
 
 #[test]
 fn a_log_that_is_cut_off_too_early_is_found() {
-    assert_found(SeededBug::LostPurgeBound, NOT_HEALED);
+    assert_found(SeededBug::LostPurgeBound, 1, NOT_HEALED);
 }
 
 #[test]
 fn an_event_that_is_stored_twice_is_found() {
     assert_found(
         SeededBug::SkippedDedup,
+        1,
         "what was acknowledged is stored, once",
     );
 }
 
 #[test]
 fn a_message_that_is_delivered_after_it_was_completed_is_found() {
-    assert_found(SeededBug::DoubleDelivery, "messages are delivered");
+    assert_found(SeededBug::DoubleDelivery, 1, "messages are delivered");
 }
 
 #[test]
 fn a_hub_that_goes_by_the_clock_of_its_leader_is_found() {
     assert_found(
         SeededBug::OwnClock,
+        1,
         "nodes know the time while most clocks are right",
     );
 }
