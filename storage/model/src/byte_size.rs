@@ -1,4 +1,4 @@
-//! A size in bytes, written the way people write sizes.
+//! Byte sizes in human-readable form.
 
 use std::fmt;
 use std::str::FromStr;
@@ -41,7 +41,7 @@ impl ByteSize {
     }
 }
 
-/// Why a text is not a size.
+/// The error returned when a string is not a size.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a size: write for example \"64 MiB\", \"10 GB\" or a number of bytes")]
 pub struct InvalidByteSize(String);

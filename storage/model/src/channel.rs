@@ -1,6 +1,6 @@
 //! The channels that a device can subscribe to.
 
-/// One kind of thing that a hub sends to a device or module. The numbers are stored: append only.
+/// A kind of message that a hub sends to a device or module. The discriminants are stored: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Channel {
@@ -8,16 +8,15 @@ pub enum Channel {
     DeviceBound = 0,
     /// Messages for a module's inputs.
     Inputs = 1,
-    /// Answers to twin requests.
+    /// Responses to twin requests.
     TwinResponses = 2,
     /// Changes of the desired properties.
     DesiredProperties = 3,
     /// Direct method calls.
     Methods = 4,
-    /// Device stream requests and their answers.
+    /// Device stream requests and responses.
     Streams = 5,
-    /// Cloud-to-device messages that count as done when they were handed over: a subscription of
-    /// QoS 0. Never together with [`Channel::DeviceBound`].
+    /// Cloud-to-device messages at QoS 0, completed when sent. Mutually exclusive with [`Channel::DeviceBound`].
     DeviceBoundUnacknowledged = 6,
 }
 
@@ -26,7 +25,6 @@ pub enum Channel {
 pub struct Channels(u8);
 
 impl Channels {
-    /// Nothing.
     pub const NONE: Channels = Channels(0);
 
     #[must_use]
@@ -43,7 +41,7 @@ impl Channels {
         self.0 & 1 << channel as u8 != 0
     }
 
-    /// Whether cloud-to-device messages are to be delivered, acknowledged or not.
+    /// Returns whether cloud-to-device messages are to be delivered, acknowledged or not.
     pub const fn wants_messages(self) -> bool {
         self.contains(Channel::DeviceBound) || self.contains(Channel::DeviceBoundUnacknowledged)
     }

@@ -1,7 +1,7 @@
-//! The one way in and out of bincode: `[version][bincode, standard configuration]`.
+//! Versioned bincode encoding: `[version][bincode, standard configuration]`.
 //!
-//! A version names one layout of one type; layouts are pinned by tests on golden bytes. bincode stands
-//! nowhere else, so that it can be replaced.
+//! A version identifies one layout of one type, pinned by golden tests. All encoding goes through this module so that
+//! bincode can be replaced.
 
 use bincode::de::read::Reader;
 use bincode::de::{Decoder as _, DecoderImpl};
@@ -9,11 +9,11 @@ use bincode::error::DecodeError;
 use thiserror::Error;
 
 /// The memory that decoding may reserve for a short input, in bytes. A longer input may reserve more in proportion to
-/// its length, so whatever was encoded can be decoded, and a damaged length still cannot exhaust the memory.
+/// its length, so whatever was encoded can be decoded, and a corrupt length still cannot exhaust the memory.
 pub const DECODE_LIMIT: usize = 16 * 1024 * 1024;
-/// Bytes of memory that each byte of the input adds to that: a `u128` below 251 is encoded in one byte.
+/// Extra memory allowed per input byte. A `u128` below 251 is encoded in one byte.
 const MEMORY_PER_BYTE: usize = 16;
-/// bincode's limit is a constant. Each call claims the part of it that its input must not use.
+/// bincode's limit is a compile-time constant, so each call lowers it by claiming the excess up front.
 const BINCODE_LIMIT: usize = usize::MAX / 2;
 
 /// Why bytes can't be decoded.
@@ -45,12 +45,12 @@ pub fn encode<T: bincode::Encode>(version: u8, value: &T) -> Vec<u8> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(pub u8);
 
-/// The version of encoded bytes: says which type to decode when there are several layouts.
+/// Returns the layout version of encoded bytes.
 pub fn version(bytes: &[u8]) -> Option<u8> {
     bytes.first().copied()
 }
 
-/// Decodes a value; also gives the version it was written in.
+/// Decodes a value and returns it with its layout version.
 ///
 /// Fails on a version of 0 or above `newest`, on lengths that the input cannot hold (see
 /// [`DECODE_LIMIT`]), and on bytes left over.
@@ -58,8 +58,7 @@ pub fn decode<T: bincode::Decode<()>>(newest: u8, bytes: &[u8]) -> Result<(u8, T
     decode_with(newest, bytes, MEMORY_PER_BYTE, |_| ())
 }
 
-/// As [`decode`], for a type with a part deep inside that older versions wrote differently: that part's
-/// decoder finds the [`Version`] in its context.
+/// Like [`decode`], but passes the [`Version`] as context to nested decoders whose layout depends on it.
 pub fn decode_versioned<T: bincode::Decode<Version>>(
     newest: u8,
     bytes: &[u8],
@@ -67,7 +66,8 @@ pub fn decode_versioned<T: bincode::Decode<Version>>(
     decode_with(newest, bytes, MEMORY_PER_BYTE, Version).map(|(_, value)| value)
 }
 
-/// Whether the releases before level 6 can decode these bytes. They reserve at most [`DECODE_LIMIT`] for any input.
+/// Returns whether the releases before level 6 can decode these bytes. They reserve at most [`DECODE_LIMIT`] for any
+/// input.
 pub fn is_within_fixed_limit<T: bincode::Decode<Version>>(bytes: &[u8]) -> bool {
     bytes.len() <= DECODE_LIMIT / MEMORY_PER_BYTE
         || decode_with::<_, T>(u8::MAX, bytes, 0, Version).is_ok()
@@ -97,7 +97,7 @@ fn decode_with<Context, T: bincode::Decode<Context>>(
     }
 }
 
-/// The bytes that are still to be decoded. bincode's own reader of slices does not tell how many are left.
+/// The remaining input. bincode's own slice reader does not expose its remaining length.
 struct Input<'a>(&'a [u8]);
 
 impl Reader for Input<'_> {
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(decode::<u8>(9, &[3, 7]), Ok((3, 7)));
     }
 
-    /// Since version 2 it has a second part.
+    /// A type that gained a second field in version 2.
     #[derive(Debug, PartialEq)]
     struct Grown(u8, u8);
 
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_past_the_limit_is_refused_before_memory_is_set_aside() {
+    fn an_oversized_length_is_refused_before_allocating() {
         let mut bytes = encode(1, &(2 * DECODE_LIMIT as u64));
         let refusal = CodecError::Malformed("LimitExceeded".to_owned());
         assert_eq!(decode::<Vec<u8>>(1, &bytes), Err(refusal));

@@ -1,7 +1,7 @@
 //! The settings of a hub that an operator can change.
 //!
-//! The first hub is created from the configuration file of the first node. From then on it has a
-//! configuration of its own, which all nodes go by and which changes while it serves.
+//! The first hub is created from the first node's configuration file. After that its configuration is replicated to all
+//! nodes and can change at run time.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -33,13 +33,12 @@ const EMITTED_SOURCES: [MessageSource; 6] = [
 pub struct HubConfiguration {
     /// The host name that connection strings carry.
     pub name: HubName,
-    /// Further names and addresses that clients may write instead.
+    /// Alternative host names and addresses.
     pub aliases: Vec<HubName>,
     /// The kinds of events that the hub itself emits; telemetry is always stored.
     pub events: EventSources,
     /// How long events stay readable.
     pub retention: Retention,
-    /// The hub's limits.
     pub limits: Limits,
 }
 
@@ -54,7 +53,7 @@ pub struct Retention {
     pub partition_size: ByteSize,
 }
 
-/// Why a hub cannot be configured so.
+/// An invalid hub setting.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidConfiguration {
     #[error("limits.{0}")]
@@ -66,7 +65,7 @@ pub enum InvalidConfiguration {
 // === impl HubConfiguration ===
 
 impl HubConfiguration {
-    /// A hub of this name with the defaults.
+    /// Creates the default configuration for `name`.
     pub fn new(name: HubName) -> Self {
         Self {
             name,
@@ -77,19 +76,18 @@ impl HubConfiguration {
         }
     }
 
-    /// Every name that a token or a client may use for this hub.
+    /// Returns every name that a token or a client may use for this hub.
     pub fn hosts(&self) -> impl Iterator<Item = &HubName> {
         std::iter::once(&self.name).chain(&self.aliases)
     }
 
-    /// The configuration after the changes in a JSON object. Settings that it omits are unchanged, in
-    /// `retention` and `limits` as well; `null` brings a default back.
+    /// Returns a copy with `changes` applied. Omitted settings are unchanged, including those nested in `retention` and
+    /// `limits`; `null` restores a default.
     ///
-    /// A hub that gets another name keeps the old one as an alias: clients go on with their connection
-    /// strings until it is taken away.
+    /// A renamed hub keeps its old name as an alias, so existing connection strings work until the alias is removed.
     ///
     /// # Errors
-    /// The first setting that is unknown or invalid.
+    /// Returns an error for the first setting that is unknown or invalid.
     pub fn changed(&self, changes: &Map<String, Value>) -> Result<Self, InvalidConfiguration> {
         let mut changed = self.clone();
         for (key, value) in changes {
@@ -109,7 +107,7 @@ impl HubConfiguration {
         Ok(changed)
     }
 
-    /// Checks that a hub can be so; names the first setting that can't.
+    /// Validates the settings and reports the first invalid one.
     pub fn validate(&self) -> Result<(), InvalidConfiguration> {
         if self.aliases.len() > MAX_ALIASES {
             return Err(invalid("aliases", format!("has at most {MAX_ALIASES}")));
@@ -120,7 +118,7 @@ impl HubConfiguration {
             .find(|source| !EMITTED_SOURCES.contains(source))
         {
             let problem = format!(
-                "cannot have {}: the hub tells nothing of that kind",
+                "cannot have {}: the hub does not emit such events",
                 other.name()
             );
             return Err(invalid("events", problem));
@@ -138,7 +136,7 @@ impl HubConfiguration {
     }
 }
 
-/// A section with some of its members changed.
+/// Returns the section `before` with `changes` applied.
 pub(crate) fn merged<T: Serialize + DeserializeOwned>(
     section: &str,
     before: &T,
@@ -153,7 +151,7 @@ pub(crate) fn merged<T: Serialize + DeserializeOwned>(
         if !value.is_null() {
             members.insert(member.clone(), value.clone());
         }
-        // Each by itself, so that an error names the one that is wrong.
+        // Deserialize after each field, so that an error names the invalid one.
         read::<T>(&key, &Value::Object(members.clone()))?;
     }
     read(section, &Value::Object(members))
@@ -165,13 +163,13 @@ fn written(key: &str, value: &impl Serialize) -> Result<Value, InvalidConfigurat
 
 fn read<T: DeserializeOwned>(key: &str, value: &Value) -> Result<T, InvalidConfiguration> {
     T::deserialize(value).map_err(|error| {
-        let problem = in_words(key, &error.to_string());
+        let problem = reword_serde_error(key, &error.to_string());
         invalid(key, format_args!("cannot be so: {problem}"))
     })
 }
 
 /// Rewords serde's error about a value, without Rust's names of number types.
-fn in_words(key: &str, error: &str) -> String {
+fn reword_serde_error(key: &str, error: &str) -> String {
     let is_number = |kind: &str| ["u8", "u16", "u32", "u64", "usize"].contains(&kind);
     let kinds = ["invalid type: ", "invalid value: "];
     let found = kinds.iter().find_map(|kind| error.strip_prefix(kind));

@@ -9,7 +9,7 @@ use crate::id::{DeviceId, HubName, Identity, InvalidHubName, InvalidId, ModuleId
 use crate::key::{InvalidKey, SymmetricKey};
 use crate::text::{is_blank, tidy};
 
-/// Why a text is not a connection string. Says nothing of the key in it.
+/// A connection string parse error. Never contains the key.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidConnectionString {
     #[error("a connection string is made of name=value pairs joined by ;")]
@@ -78,8 +78,8 @@ impl ConnectionString {
         }
     }
 
-    /// Names of pairs in any case and order; pairs of other names (`GatewayHostName`) are ignored, and so are
-    /// leftovers of copying: quotes, blanks, and the JSON that `az` prints around it.
+    /// Parses pairs in any order, with case-insensitive names. Ignores unknown pairs (`GatewayHostName`) and
+    /// copy-and-paste artifacts: quotes, whitespace and the JSON wrapper that `az` prints.
     pub fn parse(text: &str) -> Result<Self, InvalidConnectionString> {
         let unwrapped = from_json(text);
         let text = tidy(unwrapped.as_deref().unwrap_or(text));
@@ -111,8 +111,8 @@ impl ConnectionString {
         Ok(Self { host, subject, key })
     }
 
-    /// The same policy at the hub's Event Hubs-compatible endpoint; `None` for a device or module, which
-    /// has no access to it.
+    /// Returns the policy's Event Hubs-compatible connection string, or `None` for a device or module, which has no
+    /// access to that endpoint.
     pub fn event_hub<'a>(&'a self, entity: &'a str) -> Option<EventHubConnectionString<'a>> {
         match &self.subject {
             ConnectionSubject::Policy(policy) => Some(EventHubConnectionString {
@@ -196,7 +196,7 @@ struct Pairs<'a> {
     module: Option<&'a str>,
     /// The Event Hubs endpoint.
     endpoint: Option<&'a str>,
-    /// In place of a key.
+    /// A SAS token given instead of a key.
     signature: Option<&'a str>,
     x509: Option<&'a str>,
 }

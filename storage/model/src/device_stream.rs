@@ -1,4 +1,4 @@
-//! Device streams: a WebSocket of a service and one of a device, which the hub joins.
+//! Device streams: the hub relays between a service's WebSocket and a device's.
 //!
 //! Source: IoT Hub developer guide, "IoT Hub device streams (preview)".
 
@@ -12,7 +12,7 @@ use thiserror::Error;
 use crate::id::{Identity, NodeId, UnitId};
 use crate::time::Timestamp;
 
-/// The module as which `roost agent` connects. The credentials of its device are valid for it.
+/// The module id of `roost agent`. It may authenticate with its device's credentials.
 pub const AGENT_MODULE: &str = "roost-agent";
 /// The HTTP header and topic parameter with which both ends agree to carry many connections in one stream. Its value
 /// is the version of that protocol.
@@ -22,7 +22,7 @@ pub const MULTIPLEX_PARAMETER: &str = "roost-tunnel";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct StreamId(pub u64);
 
-/// A text that is no [`StreamId`].
+/// The error returned when parsing a [`StreamId`] fails.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("invalid stream id {0:?}: must be 16 hexadecimal digits")]
 pub struct InvalidStreamId(String);
@@ -38,7 +38,7 @@ pub enum Side {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct BridgePath {
     pub hub: UnitId,
-    /// The node that took the service's request, and has the tokens.
+    /// The node that received the service's request and holds the tokens.
     pub node: NodeId,
     pub stream: StreamId,
     pub side: Side,
@@ -79,7 +79,7 @@ pub struct StreamEnd {
     pub duration_ms: u64,
 }
 
-/// Whether this is the module of `roost agent`.
+/// Returns whether this is the module of `roost agent`.
 pub fn is_agent(identity: &Identity) -> bool {
     let module = identity.module.as_ref();
     module.is_some_and(|module| module.as_str() == AGENT_MODULE)
@@ -104,7 +104,7 @@ impl FromStr for StreamId {
 }
 
 impl Side {
-    /// Its name in paths and messages.
+    /// Returns the name used in paths and messages.
     pub const fn name(self) -> &'static str {
         match self {
             Side::Service => "service",
@@ -133,7 +133,7 @@ impl BridgePath {
         })
     }
 
-    /// The URL at `host`, with port 443 unless `host` has one: the C SDK dials port 0 when the URL names none.
+    /// Returns the URL at `host`, with port 443 unless `host` has one: the C SDK dials port 0 when the URL names none.
     pub fn url(&self, host: &str) -> String {
         let port = host.rsplit_once(':');
         let has_port = port.is_some_and(|(_, port)| port.parse::<u16>().is_ok());

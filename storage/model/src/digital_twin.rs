@@ -14,10 +14,10 @@ use crate::id::DeviceId;
 use crate::twin::{Entry, ObjectRef, TwinRef, ValueRef};
 
 const METADATA: &str = "$metadata";
-/// The member that marks an object as a component, and its value.
+/// The key and value that mark an object as a component.
 const COMPONENT: (&str, &str) = ("__t", "c");
 
-/// The document of `GET /digitaltwins/{id}`. `model` is empty for a device that has named none.
+/// Returns the document of `GET /digitaltwins/{id}`. `model` is empty for a device that has named none.
 pub fn view(device: &DeviceId, model: &str, twin: &TwinRef<'_>) -> Value {
     let mut view = properties(twin.desired, twin.reported, true);
     view.insert("$dtId".to_owned(), device.as_str().into());
@@ -26,7 +26,7 @@ pub fn view(device: &DeviceId, model: &str, twin: &TwinRef<'_>) -> Value {
     view
 }
 
-/// The operations that make `after` of `before`.
+/// Returns the JSON Patch operations that turn `before` into `after`.
 pub fn diff(before: &Value, after: &Value) -> Vec<Value> {
     let mut operations = Vec::new();
     add_differences("", before, after, &mut operations);
@@ -52,7 +52,7 @@ fn add_differences(path: &str, before: &Value, after: &Value, operations: &mut V
     }
 }
 
-/// The properties and `$metadata` of the root, or of a component.
+/// Returns the properties and `$metadata` of the root, or of a component.
 fn properties(
     desired: ObjectRef<'_>,
     reported: ObjectRef<'_>,
@@ -88,7 +88,7 @@ fn properties(
     values
 }
 
-/// The value of a reported property. That of a writable one comes with an acknowledgement, which goes to `facts`.
+/// Returns a reported property's value, and adds its update time and any acknowledgement to `facts`.
 fn reported_value(reported: &Entry<'_>, facts: &mut Map<String, Value>) -> Value {
     let acknowledged = match reported.value {
         ValueRef::Object(object) if object.get("ac").is_some() && object.get("av").is_some() => {

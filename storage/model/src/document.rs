@@ -37,12 +37,11 @@ use crate::level::Level;
 
 /// The content of one kind of document.
 pub trait Document: Encode + Decode<Version> {
-    /// Its line in the table of kinds.
     const KIND: DocumentKind;
     /// The newest layout that can be read.
     const VERSION: u8;
 
-    /// The layout to write in a cluster of this level.
+    /// Returns the layout to write in a cluster of this level.
     fn version_at(_level: Level) -> u8 {
         Self::VERSION
     }
@@ -50,7 +49,7 @@ pub trait Document: Encode + Decode<Version> {
     /// Applies the checks that the document passed when it was stored. A restore calls it.
     ///
     /// # Errors
-    /// The document's first fault.
+    /// Returns the first validation error.
     fn validate(&self) -> Result<(), InvalidDocument>;
 }
 
@@ -81,7 +80,7 @@ pub enum InvalidDocument {
 }
 
 impl DocumentKey {
-    /// The key of the document of type `D` with this id.
+    /// Returns the key of the document of type `D` with this id.
     pub fn of<D: Document>(id: &str) -> Self {
         Self {
             kind: D::KIND,
@@ -94,13 +93,13 @@ impl StoredDocument {
     /// Decodes the content.
     ///
     /// # Errors
-    /// The bytes are damaged, or of a later release.
+    /// Fails if the bytes are corrupt or were written by a later release.
     pub fn read<D: Document>(&self) -> Result<D, CodecError> {
         codec::decode_versioned(D::VERSION, &self.bytes)
     }
 }
 
-/// Documents may hold secrets.
+/// Omits the content, which may contain secrets.
 impl std::fmt::Debug for StoredDocument {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
@@ -124,14 +123,14 @@ macro_rules! kinds {
         }
 
         impl DocumentKind {
-            /// The level since which nodes know the kind.
+            /// Returns the cluster level that introduced this kind.
             pub fn level(self) -> Level {
                 match self {
                     $(Self::$kind => $level,)*
                 }
             }
 
-            /// Its name in messages.
+            /// Returns the name used in error messages.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Self::$kind => $name,)*
@@ -141,7 +140,7 @@ macro_rules! kinds {
             /// Decodes and validates a document of this kind.
             ///
             /// # Errors
-            /// The document's first fault.
+            /// Returns the first decoding or validation error.
             pub fn validate(self, stored: &StoredDocument) -> Result<(), InvalidDocument> {
                 match self {
                     $(Self::$kind => kinds!(@validate $kind stored $($opaque)?),)*

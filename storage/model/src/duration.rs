@@ -1,4 +1,4 @@
-//! Durations in settings, written the way people write them: `90s`, `1h 30min`, `7days`.
+//! Human-readable durations in settings: `90s`, `1h 30min`, `7days`.
 //!
 //! For fields: `#[serde(with = "roost_model::duration")]`.
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 use humantime_serde::re::humantime::{self, format_duration};
 use serde::{Deserializer, Serializer, de};
 
-/// Why a text is no duration.
+/// A duration parse error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidDuration {
     /// A number alone could be seconds, hours or days.
@@ -16,27 +16,26 @@ pub enum InvalidDuration {
         "`{text}` lacks a unit: write for example `{number}s`, `{number}min` or `{number}days`"
     )]
     NoUnit {
-        /// All of it.
+        /// The whole input.
         text: String,
         /// The number that lacks a unit.
         number: String,
     },
-    /// `M` is a month to some and a minute to others.
+    /// `M` could mean months or minutes.
     #[error("`{text}` may mean minutes or months: write `{minutes}`, or for example `{days}`")]
     Ambiguous {
-        /// All of it.
+        /// The whole input.
         text: String,
-        /// The same in minutes.
+        /// The input with `M` replaced by `min`.
         minutes: String,
-        /// The same number of days.
+        /// The input with `M` replaced by `days`.
         days: String,
     },
-    /// Anything else.
     #[error("`{0}` is no duration: write for example `90s`, `30min` or `7days`")]
     Unreadable(String),
 }
 
-/// Reads numbers with their units, one behind the other.
+/// Parses a sequence of numbers with units.
 ///
 /// # Errors
 /// [`InvalidDuration`].
@@ -63,7 +62,7 @@ pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
     })
 }
 
-/// The text with another unit in the place of each `M` that stands behind a number; none if there is no such `M`.
+/// Replaces each unit `M` in `text` with `unit`. Returns `None` if there is none.
 fn with_unit_for_m(text: &str, unit: &str) -> Option<String> {
     let mut written = String::new();
     let mut found = false;
@@ -87,12 +86,12 @@ fn with_unit_for_m(text: &str, unit: &str) -> Option<String> {
 /// Writes a duration as [`parse`] reads it.
 ///
 /// # Errors
-/// Those of the serializer.
+/// Propagates the serializer's error.
 pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(&format_duration(*duration))
 }
 
-/// Reads a duration from a text.
+/// Deserializes a duration from a string.
 ///
 /// # Errors
 /// A value that is not a string, and [`InvalidDuration`].

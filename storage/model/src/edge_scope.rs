@@ -15,7 +15,7 @@ pub const EDGE_MODULE_OWNER: &str = "iotEdge";
 
 const PREFIX: &str = "ms-azure-iot-edge://";
 
-/// Why a text is not a scope.
+/// The error returned when a string is not a scope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("a scope is {PREFIX}<device id>-<number>")]
 pub struct InvalidScope;
@@ -26,14 +26,13 @@ pub struct InvalidScope;
 /// Source: IoT Hub developer guide, identity registry, `deviceScope` and `parentScopes`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EdgeScope {
-    /// The Edge device that it was given to.
     pub device: DeviceId,
     /// Distinguishes the device from an earlier Edge device with the same id.
     pub number: u64,
 }
 
 impl EdgeScope {
-    /// The scope of an Edge device that this hub made.
+    /// Creates the scope of an Edge device registered in this hub.
     pub fn new(device: DeviceId, generation: Generation) -> Self {
         Self {
             device,
@@ -41,7 +40,7 @@ impl EdgeScope {
         }
     }
 
-    /// Reads a scope of this or of another hub.
+    /// Parses a scope, which may have been issued by another hub.
     pub fn parse(text: &str) -> Result<Self, InvalidScope> {
         let (device, number) = text
             .strip_prefix(PREFIX)

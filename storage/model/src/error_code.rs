@@ -19,7 +19,7 @@ macro_rules! error_codes {
         impl ErrorCode {
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
-            /// The name in the `iothub-errorcode` header, such as `DeviceNotFound`.
+            /// Returns the name in the `iothub-errorcode` header, such as `DeviceNotFound`.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => stringify!($variant),)*
@@ -115,18 +115,17 @@ error_codes! {
 }
 
 impl ErrorCode {
-    /// The six digits in the `errorCode` field of an error body, such as 404001.
+    /// Returns the six digits in the `errorCode` field of an error body, such as 404001.
     pub const fn number(self) -> u32 {
         self as u32
     }
 
-    /// The HTTP status: the first three digits.
+    /// Returns the HTTP status: the first three digits.
     pub const fn http_status(self) -> u16 {
-        // Six digits, so three remain.
         (self.number() / 1000) as u16
     }
 
-    /// Whether the same request may succeed later (SDKs retry 429, 500, 502, 503 and 504).
+    /// Returns whether the same request may succeed later (SDKs retry 429, 500, 502, 503 and 504).
     pub const fn is_transient(self) -> bool {
         matches!(self.http_status(), 429 | 500 | 502 | 503 | 504)
     }
@@ -185,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn throttling_and_server_trouble_are_transient_and_refusals_are_not() {
+    fn throttling_and_server_errors_are_transient_and_refusals_are_not() {
         assert!(ErrorCode::ThrottlingException.is_transient());
         assert!(ErrorCode::ServiceUnavailable.is_transient());
         assert!(!ErrorCode::IotHubUnauthorized.is_transient());

@@ -7,15 +7,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
 
-/// Why a text is not an entity tag of this hub.
+/// The error returned when a string is not an entity tag of this hub.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not an entity tag of this hub")]
 pub struct InvalidETag;
 
 /// The version of a document, compared for equality only.
 ///
-/// The text form is the base64 of the number's eight big-endian bytes, as IoT Hub's look:
-/// `AAAAAAAAAAE=`.
+/// As in IoT Hub, the text form is the base64 of eight big-endian bytes: `AAAAAAAAAAE=`.
 #[derive(
     Debug,
     Clone,
@@ -32,7 +31,7 @@ pub struct InvalidETag;
 pub struct ETag(pub u64);
 
 impl ETag {
-    /// The tag of the document after one more change.
+    /// Returns the tag of the document after one more change.
     pub fn next(self) -> Self {
         Self(self.0.wrapping_add(1))
     }
@@ -50,7 +49,7 @@ impl FromStr for ETag {
     /// Accepts what SDKs send: `tag`, `"tag"` and `W/"tag"` (RFC 7232 §2.3).
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.trim();
-        // A bare tag may itself begin with `W/`: only the quote behind it makes it the weak prefix.
+        // A bare tag may itself begin with `W/`, so that is the weak prefix only if a quote follows.
         let quoted = text
             .strip_prefix("W/")
             .filter(|rest| rest.starts_with('"'))
@@ -68,12 +67,12 @@ impl FromStr for ETag {
 /// The condition of an `If-Match` header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, bincode::Encode, bincode::Decode)]
 pub enum Precondition {
-    /// No header: nothing is asked.
+    /// No header: the request is unconditional.
     #[default]
     None,
     /// `*`: the document must exist.
     Any,
-    /// The document must exist in this very version.
+    /// The document must exist with this tag.
     Matches(ETag),
     /// A tag that no document of this hub can have.
     Never,
@@ -82,8 +81,7 @@ pub enum Precondition {
 impl Precondition {
     /// Reads the header's value; `None` when there was no header.
     ///
-    /// `*` may come quoted (SDKs do so). A value that is no tag of this hub, a list of tags
-    /// included, can match nothing.
+    /// `*` may be quoted, as SDKs send it. Any value that is not a single valid tag never matches.
     pub fn from_if_match(value: Option<&str>) -> Self {
         let Some(value) = value.map(str::trim) else {
             return Self::None;
@@ -94,7 +92,7 @@ impl Precondition {
         value.parse().map_or(Self::Never, Self::Matches)
     }
 
-    /// Whether a document with this tag (`None`: there is no document) may be changed.
+    /// Returns whether a document with this tag (`None`: there is no document) may be changed.
     pub fn allows(self, current: Option<ETag>) -> bool {
         match self {
             Self::None => true,

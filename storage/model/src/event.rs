@@ -10,8 +10,8 @@
 //!                                            Record::event() ◀──split─────┘  consumer
 //! ```
 //!
-//! The facts that the hub vouches for (identity, generation, authentication, source) stand in the record's
-//! header, filled from [`Origin`]; nothing that a device can put into an [`Event`] reaches it.
+//! Trusted metadata (identity, generation, authentication, source) is in the record header, filled from [`Origin`].
+//! Nothing that a device puts in an [`Event`] can reach the header.
 
 mod auth_method;
 mod batch;

@@ -1,7 +1,7 @@
-//! Whole numbers in JSON text that would lose digits when they are read.
+//! Detects JSON integers that would lose precision when parsed.
 //!
-//! JSON has one kind of number, and readers keep one that does not fit into 64 bits as the nearest double.
-//! That suits a measurement, but a SIM card's number of 20 digits becomes another one.
+//! Parsers round an integer that exceeds 64 bits to the nearest double. That is fine for a measurement, but corrupts an
+//! identifier such as a 20-digit SIM card number.
 
 use thiserror::Error;
 
@@ -12,27 +12,27 @@ const KEPT_DIGITS: usize = 15;
 /// The most characters of a number that an error quotes.
 const QUOTED_CHARS: usize = 48;
 
-/// A whole number of which some digits would be lost.
+/// An integer that would lose precision.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
     "`{path}` is an integer outside of {MIN_TWIN_INTEGER} to {MAX_TWIN_INTEGER}: write {number} as a text, in quotes"
 )]
 pub struct InexactInteger {
-    /// The keys that lead to it, joined by dots.
+    /// The dot-separated path to the number.
     pub path: String,
-    /// As it was written; cut off if it is very long.
+    /// The number as written, truncated if very long.
     pub number: String,
 }
 
-/// Checks that every whole number in a JSON text is kept as it was written. To be called before a text of a
-/// user is read into twins, settings or anything else that is stored: afterwards the original number is lost.
-/// Not for texts that are passed on as they are, such as messages and the payloads of methods.
+/// Checks that every integer in `json` parses without loss. Call this before parsing user input that will be stored,
+/// such as twins or settings, because parsing discards the original digits. Input that is forwarded verbatim, such as
+/// messages and method payloads, needs no check.
 ///
 /// Integers must fit into 64 bits. `1e30` is kept, `12345678901234567890.0` is not; other numbers are
 /// doubles, and have as many digits as those. Invalid JSON is left to the parser.
 ///
 /// # Errors
-/// The first such number, with its path.
+/// Returns an error for the first such number, with its path.
 ///
 /// ```
 /// # use roost_model::exact::check_integers;
@@ -61,7 +61,7 @@ pub fn check_integers(json: &[u8]) -> Result<(), InexactInteger> {
     Ok(())
 }
 
-/// Behind the closing quote of the text that begins here.
+/// Returns the offset just past the string that starts at `from`.
 fn end_of_text(json: &[u8], from: usize) -> usize {
     let mut at = from + 1;
     while let Some(byte) = json.get(at) {
@@ -80,7 +80,7 @@ fn end_of_number(json: &[u8], from: usize) -> usize {
     from + length.count()
 }
 
-/// Whether a number is whole and is not kept as it was written.
+/// Returns whether `number` is an integer that parsing would change.
 fn loses_digits(number: &str) -> bool {
     if !number.contains(['.', 'e', 'E']) {
         return number.parse::<i64>().is_err();
@@ -88,12 +88,12 @@ fn loses_digits(number: &str) -> bool {
     let Some(written) = Significant::of(number).filter(|written| written.exponent >= 0) else {
         return false;
     };
-    // Too large a one is refused by every reader.
+    // Every parser rejects a number that overflows a double.
     let kept = number.parse::<f64>().ok().filter(|kept| kept.is_finite());
     kept.is_some_and(|kept| Significant::of(&format!("{kept:e}")) != Some(written))
 }
 
-/// The digits of a number without zeros around them, times a power of ten.
+/// A number as its significant digits times a power of ten.
 #[derive(Debug, PartialEq, Eq)]
 struct Significant {
     digits: String,
@@ -101,7 +101,7 @@ struct Significant {
 }
 
 impl Significant {
-    /// `None` for zero, and for text that is not a number.
+    /// Returns `None` for zero, and for text that is not a number.
     fn of(number: &str) -> Option<Self> {
         let number = number.trim_start_matches('-');
         let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
@@ -115,7 +115,7 @@ impl Significant {
     }
 }
 
-/// The keys of the objects that are open at a place.
+/// Returns the dot-separated path to the value at a byte offset.
 fn path_to(json: &[u8], place: usize) -> String {
     let mut open: Vec<Option<String>> = Vec::new();
     let mut at = 0;

@@ -11,7 +11,7 @@ use crate::error_code::ErrorCode;
 use crate::id::Identity;
 use crate::time::Timestamp;
 
-/// Longer texts are cut, so that a record has a bounded size.
+/// Longer strings are truncated to bound the size of a record.
 const MAX_TEXT_BYTES: usize = 512;
 
 /// The order of variants is the encoding: append only.
@@ -53,7 +53,7 @@ pub enum Severity {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Operation {
-    /// Set when it is recorded, as is the node.
+    /// Set, along with `node`, when the operation is recorded.
     #[serde(with = "iso")]
     pub time: Timestamp,
     pub node: u64,
@@ -70,18 +70,18 @@ pub struct Operation {
     pub reason: Option<String>,
     pub duration_ms: Option<u64>,
     pub tracking_id: Option<String>,
-    /// Further facts, such as a method's name; never a secret.
+    /// Additional details, such as a method name. Never secrets.
     #[serde(default)]
     pub properties: BTreeMap<String, String>,
-    /// Operations of the same category and level before this one that were too many to record.
+    /// The number of preceding operations of this category and level that rate limiting dropped.
     #[serde(default)]
     pub suppressed: u64,
 }
 
-/// A place in one node's feed. The default is its beginning.
+/// A cursor into one node's feed. Defaults to the beginning.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct FeedPosition {
-    /// The start of the node; its feed begins anew with each.
+    /// The node's incarnation. The feed restarts with each one.
     pub incarnation: u64,
     /// The number of the last record that was read; the first has 1.
     pub sequence: u64,
@@ -91,7 +91,7 @@ pub struct FeedPosition {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct FeedPage {
     pub operations: Vec<Operation>,
-    /// The position of the last record, from which reading goes on.
+    /// The cursor from which to continue reading.
     pub next: FeedPosition,
     /// Records before these that the node no longer has.
     pub missed: u64,
@@ -118,7 +118,7 @@ impl Category {
 }
 
 impl FeedPosition {
-    /// Reads no record, and gives the position after the newest.
+    /// Reading from here returns no records and the position after the newest.
     pub const END: Self = Self {
         incarnation: u64::MAX,
         sequence: u64::MAX,
@@ -126,7 +126,7 @@ impl FeedPosition {
 }
 
 impl Operation {
-    /// An operation that succeeded.
+    /// Creates a successful operation.
     pub fn new(category: Category, operation: &str) -> Self {
         Self {
             time: Timestamp::NEVER,
@@ -147,7 +147,7 @@ impl Operation {
         }
     }
 
-    /// The same for a device or module.
+    /// Sets the device or module.
     #[must_use]
     pub fn of(mut self, identity: &Identity) -> Self {
         self.device_id = Some(identity.device.as_str().to_owned());
@@ -155,7 +155,7 @@ impl Operation {
         self
     }
 
-    /// The same with its client. An empty address is left out.
+    /// Sets the client's protocol and, unless empty, its address.
     #[must_use]
     pub fn via(mut self, protocol: &str, peer: &str) -> Self {
         self.protocol = Some(shortened(protocol));
@@ -163,21 +163,21 @@ impl Operation {
         self
     }
 
-    /// The same with another level, and why.
+    /// Sets the severity and reason.
     #[must_use]
     pub fn because(mut self, level: Severity, reason: &str) -> Self {
         (self.level, self.reason) = (level, Some(shortened(reason)));
         self
     }
 
-    /// The same as an error.
+    /// Marks the operation as failed.
     #[must_use]
     pub fn failed(mut self, code: ErrorCode, reason: &str) -> Self {
         self.code = Some(code.number());
         self.because(Severity::Error, reason)
     }
 
-    /// The same with one more property.
+    /// Adds a property.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl ToString) -> Self {
         let value = shortened(&value.to_string());

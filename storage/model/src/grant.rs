@@ -11,10 +11,9 @@ use crate::x509::{AuthorityGrant, TrustStore};
 /// The source of a session's authorization.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Grant {
-    /// The identity's own keys or thumbprints; they stand in its record, and changing them ends its
-    /// session.
+    /// The identity's own keys or thumbprints. Changing them in its record ends the session.
     Own,
-    /// A shared access policy that stands for devices.
+    /// A shared access policy with `DeviceConnect`.
     Policy { name: String, key: KeyFingerprint },
     /// A certificate authority of the hub.
     Authority(AuthorityGrant),
@@ -24,7 +23,7 @@ pub enum Grant {
     Gateway(Box<GatewayGrant>),
 }
 
-/// A gateway's word for an identity below it. Its parts live in other partitions, whose leaders are asked.
+/// Authorization of an identity through a gateway. Checked with the leaders of the partitions that store the gateways.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
 pub struct GatewayGrant {
     /// The Edge device that has connected for the identity.
@@ -34,7 +33,7 @@ pub struct GatewayGrant {
     pub proof: GatewayProof,
 }
 
-/// What a gateway's own authentication rests on.
+/// How a gateway authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
 pub enum GatewayProof {
     /// A key that may sign for its `$edgeHub`.
@@ -44,7 +43,7 @@ pub enum GatewayProof {
 }
 
 impl Grant {
-    /// Whether it is still so under these policies and authorities.
+    /// Returns whether the grant is still valid under these policies and CAs.
     pub fn holds(
         &self,
         policies: &BTreeMap<String, SharedAccessPolicy>,
@@ -89,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policys_word_holds_as_long_as_its_key_and_its_permission_stay() {
+    fn a_policy_grant_is_valid_while_its_key_and_permission_remain() {
         let trust = TrustStore::default();
         let now = policies(Permissions::DEVICE_CONNECT);
         assert!(granted_by(1).holds(&now, &trust) && granted_by(2).holds(&now, &trust));

@@ -25,7 +25,7 @@ pub struct Connection {
     pub credential: CredentialKind,
     /// The client id of a plain MQTT device that may have many connections.
     pub client: Option<ModuleId>,
-    /// None while it lasts.
+    /// `None` while connected.
     pub end: Option<(Timestamp, ConnectionEnd)>,
 }
 
@@ -49,7 +49,7 @@ pub enum ConnectionEnd {
     Replaced(String, NodeId),
 }
 
-/// The name of the number under which sessions keep their protocol.
+/// Returns the name of a session's protocol code.
 pub const fn protocol_name(code: u8) -> &'static str {
     match code {
         1 => "mqtt",
@@ -75,7 +75,7 @@ impl CredentialKind {
         }
     }
 
-    /// The kind, and the policy's or gateway's name.
+    /// Returns the kind, and the policy's or gateway's name.
     pub fn describe(&self) -> (&'static str, Option<&str>) {
         match self {
             Self::Key => ("key", None),
@@ -89,7 +89,7 @@ impl CredentialKind {
 }
 
 impl ConnectionEnd {
-    /// `replaced`, or the name of the [`DetachReason`].
+    /// Returns `replaced`, or the name of the [`DetachReason`].
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Detached(reason) => reason.name(),

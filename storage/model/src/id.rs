@@ -1,7 +1,6 @@
-//! Identifiers. Text ids are made only by parsing, so a value of one of these types obeys its rule;
-//! the decoders of stored and received bytes parse again.
+//! Identifiers. String ids are constructed only by parsing, including when decoded, so they are always valid.
 //!
-//! Counters are plain numbers in a type of their own: a [`NodeId`] can't stand where a [`UnitId`] belongs.
+//! Numeric ids are newtypes, so a [`NodeId`] cannot be passed as a [`UnitId`].
 
 mod counter;
 mod device;
@@ -16,7 +15,7 @@ pub use device::{DeviceId, InvalidId, ModuleId};
 pub use hub::{HubName, InvalidHubName};
 pub use identity::{Identity, NoNewId};
 
-/// Bincode for a type whose only way in is parsing text: written as a string, parsed again when read.
+/// Implements bincode for a type that is encoded as a string and validated by parsing when decoded.
 macro_rules! bincode_as_text {
     ($type:ty) => {
         impl bincode::Encode for $type {

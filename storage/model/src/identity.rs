@@ -16,7 +16,7 @@ use crate::text::{is_blank, tidy};
 use crate::time::Timestamp;
 use crate::x509::{CertificateError, CertificateFacts, thumbprints};
 
-/// Why a text is not a certificate thumbprint.
+/// The error returned when a string is not a certificate thumbprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidThumbprint {
     #[error("a thumbprint is 40 (SHA-1) or 64 (SHA-256) hexadecimal digits, this one has {0}")]
@@ -33,7 +33,7 @@ pub struct Thumbprints {
 }
 
 impl Thumbprints {
-    /// Checks both texts, as [`tidy_thumbprint`] does.
+    /// Validates and normalizes both thumbprints with [`tidy_thumbprint`].
     pub fn parse(
         primary: Option<&str>,
         secondary: Option<&str>,
@@ -44,7 +44,7 @@ impl Thumbprints {
         })
     }
 
-    /// Whether a certificate's thumbprint (SHA-1 or SHA-256, hexadecimal, any case) is one of these.
+    /// Returns whether a certificate's thumbprint (SHA-1 or SHA-256, hexadecimal, any case) is one of these.
     pub fn contains(&self, thumbprint: &str) -> bool {
         [&self.primary, &self.secondary]
             .into_iter()
@@ -54,10 +54,10 @@ impl Thumbprints {
 }
 
 impl Thumbprints {
-    /// Checks a certificate in DER: valid now, and one of these. Nothing else is asked of it.
+    /// Checks only that a DER certificate is within its validity period and matches a thumbprint.
     ///
     /// # Errors
-    /// [`CertificateError`]: unreadable, out of date, or another one.
+    /// Fails if the certificate is malformed, outside its validity period or has a different thumbprint.
     pub fn check(&self, der: &[u8], now: Timestamp) -> Result<CertificateFacts, CertificateError> {
         let facts = CertificateFacts::read(der)?;
         facts.check_validity(now)?;
@@ -82,8 +82,8 @@ const THUMBPRINT_LABELS: [&str; 8] = [
     "=",
 ];
 
-/// A thumbprint as identities have it, 40 or 64 digits in upper case, from one as openssl, PowerShell, keytool or
-/// the Windows dialog of a certificate shows it: with colons, blanks, invisible characters or a label.
+/// Normalizes a thumbprint to 40 or 64 upper-case hex digits. Strips the colons, whitespace, invisible characters and
+/// labels added by openssl, PowerShell, keytool and the Windows certificate dialog.
 ///
 /// ```
 /// # use roost_model::tidy_thumbprint;
@@ -92,7 +92,7 @@ const THUMBPRINT_LABELS: [&str; 8] = [
 /// ```
 ///
 /// # Errors
-/// Another number of digits, or a character that is none.
+/// Fails on a wrong length or a non-hexadecimal character.
 pub fn tidy_thumbprint(text: &str) -> Result<String, InvalidThumbprint> {
     let between = |char: char| is_blank(char) || matches!(char, ':' | '-');
     let mut rest = tidy(text);
@@ -114,7 +114,7 @@ pub fn tidy_thumbprint(text: &str) -> Result<String, InvalidThumbprint> {
     }
 }
 
-/// How an identity proves who it is. One method per identity.
+/// An identity's authentication method.
 ///
 /// Source: IoT Hub developer guide, identity registry, `authentication`.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -123,14 +123,14 @@ pub enum Authentication {
     Sas(SymmetricKeys),
     /// A client certificate known by its thumbprint.
     SelfSigned(Thumbprints),
-    /// A client certificate issued by a registered authority to the id as common name.
+    /// A client certificate issued by a registered CA, with the id as its common name.
     CertificateAuthority,
     /// None: the identity can't connect with a credential of its own.
     None,
 }
 
 impl Authentication {
-    /// `authentication.type` in identity documents.
+    /// Returns `authentication.type` in identity documents.
     pub const fn type_name(&self) -> &'static str {
         match self {
             Self::Sas(_) => "sas",
@@ -150,7 +150,7 @@ pub enum Status {
 }
 
 impl Status {
-    /// `status` in identity documents.
+    /// Returns `status` in identity documents.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Enabled => "enabled",
@@ -196,14 +196,12 @@ pub struct IdentityRecord {
     pub last_ending: Option<Ending>,
     /// The manager of a module, such as `iotEdge`.
     pub managed_by: Option<String>,
-    /// The Plug and Play model that its last connection named. The session itself knows better while there
-    /// is one.
+    /// The Plug and Play model id of the last connection. An attached session's value takes precedence.
     pub model_id: Option<String>,
 }
 
 impl IdentityRecord {
-    /// The status that applies to this identity. A module has none of its own: it has that of its device, which
-    /// `read_device` reads, and is disabled if the device is gone.
+    /// Returns the effective status. A module inherits its device's, and is disabled if the device is gone.
     ///
     /// # Errors
     /// The error of `read_device`.
@@ -224,10 +222,10 @@ impl IdentityRecord {
     /// Reads a stored record, whatever its version.
     ///
     /// # Errors
-    /// As [`codec::decode`].
+    /// Same as [`codec::decode`].
     pub fn read(stored: &[u8]) -> Result<Self, CodecError> {
         let record = match codec::version(stored) {
-            // It ends where there is no model id now.
+            // Version 1 lacks the trailing `model_id`, so append an encoded `None`.
             Some(1) => codec::decode(Self::VERSION, &[stored, &[0]].concat()),
             _ => codec::decode(Self::VERSION, stored),
         };

@@ -14,12 +14,12 @@ use thiserror::Error;
 use crate::limits::{MAX_KEY_BYTES, MIN_KEY_BYTES};
 use crate::text::{is_blank, tidy};
 
-/// Why a text is not a key.
+/// The error returned when a string is not a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidKey {
     #[error("a key must be base64")]
     NotBase64,
-    /// Of how many characters.
+    /// Truncated base64. Holds its length in characters.
     #[error(
         "base64 comes in groups of four characters and this key has {0}: a part is missing, such as a = at its end"
     )]
@@ -44,7 +44,7 @@ impl SymmetricKey {
         }
     }
 
-    /// Reads standard base64 with padding (RFC 4648 §4). Quotes around it, blanks and ends of lines are left out.
+    /// Parses padded standard base64 (RFC 4648 §4), ignoring whitespace and surrounding quotes.
     pub fn from_base64(text: &str) -> Result<Self, InvalidKey> {
         let mut text = Cow::Borrowed(tidy(text));
         if text.contains(is_blank) {
@@ -70,7 +70,6 @@ impl SymmetricKey {
         &self.0
     }
 
-    /// A fingerprint that identifies this key.
     pub fn fingerprint(&self) -> KeyFingerprint {
         let hash = digest::digest(&digest::SHA256, &self.0);
         let mut fingerprint = [0; 8];
@@ -81,7 +80,7 @@ impl SymmetricKey {
         KeyFingerprint(fingerprint)
     }
 
-    /// HMAC-SHA256 of a message.
+    /// Returns the HMAC-SHA256 of `message`.
     pub fn sign(&self, message: &[u8]) -> [u8; 32] {
         let tag = hmac::sign(&self.hmac(), message);
         let mut signature = [0; 32];
@@ -92,12 +91,12 @@ impl SymmetricKey {
         signature
     }
 
-    /// Whether a signature is this key's HMAC-SHA256 of a message, in constant time.
+    /// Returns whether a signature is this key's HMAC-SHA256 of a message, in constant time.
     pub fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
         hmac::verify(&self.hmac(), message, signature).is_ok()
     }
 
-    /// The same for clients of Event Hubs, who take the text of a key for its bytes.
+    /// Like [`Self::verify`], but uses the base64 string as the HMAC key, as Event Hubs clients do.
     pub fn verify_as_text(&self, message: &[u8], signature: &[u8]) -> bool {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.to_base64().as_bytes());
         hmac::verify(&key, message, signature).is_ok()
@@ -143,12 +142,12 @@ pub struct SymmetricKeys {
 }
 
 impl SymmetricKeys {
-    /// Both keys, the primary first.
+    /// Returns both keys, the primary first.
     pub fn both(&self) -> [&SymmetricKey; 2] {
         [&self.primary, &self.secondary]
     }
 
-    /// Whether one of them is the key of this fingerprint.
+    /// Returns whether either key has this fingerprint.
     pub fn have(&self, fingerprint: KeyFingerprint) -> bool {
         self.both()
             .iter()
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_without_its_end_is_told_as_cut_off() {
+    fn a_truncated_key_is_reported_as_truncated() {
         let text = STANDARD.encode([7; 32]);
         let cut = SymmetricKey::from_base64(text.trim_end_matches('='));
         assert_eq!(cut, Err(InvalidKey::CutOff(43)));

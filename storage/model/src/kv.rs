@@ -1,6 +1,6 @@
-//! Key-value entries in a partition, for what grows with the number of devices and needs no rules of its own in the log.
+//! Key-value entries in a partition, for data that grows with the number of devices and needs no dedicated command.
 //!
-//! Entries are replicated, linearizable and part of backups. A [`Transaction`] compares and swaps them in one log entry.
+//! Entries are replicated, linearizable and backed up. A [`Transaction`] compares and swaps them in one log entry.
 
 use bincode::{Decode, Encode};
 
@@ -28,7 +28,7 @@ pub enum Keyspace {
     RetainedTopic,
     /// The number and size of each device's retained messages.
     RetainedUsage,
-    /// The records of each session that were refused for those limits.
+    /// Each session's records that were refused for exceeding the retained-message limits.
     RetainedRefusal,
     /// Individual enrollments.
     Enrollment,
@@ -87,7 +87,7 @@ impl MoveLock {
         Key::new(Keyspace::MoveLock, device.as_str())
     }
 
-    /// `None` for an enabled device, which cannot be locked.
+    /// Returns `None` for an enabled device, which cannot be locked.
     pub fn of(device: &IdentityRecord) -> Option<Self> {
         (!device.is_enabled()).then(|| Self {
             key: Self::key(&device.identity.device),
@@ -97,7 +97,7 @@ impl MoveLock {
 }
 
 impl Keyspace {
-    /// Whether transactions may write it. The state machine keeps the others.
+    /// Returns whether transactions may write this keyspace. Only the state machine writes the others.
     pub fn is_writable(self) -> bool {
         self >= Self::Enrollment
     }
@@ -109,7 +109,8 @@ impl Key {
         Self { keyspace, bytes }
     }
 
-    /// The device's id, a zero byte and `suffix`. With an empty suffix it is the prefix of all keys of the device.
+    /// Returns the device's id, a zero byte and `suffix`. With an empty suffix it is the prefix of all keys of the
+    /// device.
     pub fn of_device(keyspace: Keyspace, device: &DeviceId, suffix: &[u8]) -> Self {
         Self::new(
             keyspace,
@@ -117,7 +118,7 @@ impl Key {
         )
     }
 
-    /// The key of a child below a scope. Without a child it is the prefix of all of them.
+    /// Returns the key of a child below a scope. Without a child it is the prefix of all of them.
     pub fn of_child(scope: &str, child: Option<&DeviceId>) -> Self {
         let child = child.map_or("", DeviceId::as_str);
         Self::new(Keyspace::Child, [scope, "\0", child].concat())
@@ -144,7 +145,7 @@ impl Transaction {
         self
     }
 
-    /// The bytes of its keys and values.
+    /// Returns the total size of the keys and values, in bytes.
     pub fn size(&self) -> usize {
         let conditions = self.conditions.iter().map(|(key, _)| key.bytes.len());
         let writes = self.writes.iter();

@@ -1,4 +1,4 @@
-//! What all releases in a cluster understand.
+//! Cluster feature levels for rolling upgrades.
 //!
 //! Nodes are upgraded one by one, so two releases share a cluster for a while. Everything new in logs, rows and
 //! messages belongs to a level. A cluster works at the level that every node knows, and an operator raises it once
@@ -11,14 +11,14 @@ use std::fmt;
 
 /// A set of commands, layouts and messages; each level includes those below it.
 ///
-/// | level | since it |
+/// | level | adds |
 /// |---|---|
 /// | 1 | everything that the first release knows |
-/// | 2 | the meta state holds the level; entries of partitions carry it as their version; numbers of events may have gaps |
-/// | 3 | further hubs, their certificates, and the cluster key |
+/// | 2 | the meta state holds the level; partition entries carry it as their version; event numbers may have gaps |
+/// | 3 | multiple hubs, their certificates, and the cluster key |
 /// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
-/// | 5 | routes, and the places of their endpoints in each partition |
-/// | 6 | documents of hubs, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
+/// | 5 | routes, and the offsets of their endpoints in each partition |
+/// | 6 | hub documents, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -27,7 +27,7 @@ pub struct Level(pub u8);
 // === impl Level ===
 
 impl Level {
-    /// Of the first release, and of a cluster that never said another one.
+    /// The first release's level, and the default if none was recorded.
     pub const FIRST: Self = Self(1);
     /// The first level with several hubs in a cluster.
     pub const HUBS: Self = Self(3);

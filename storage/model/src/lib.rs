@@ -1,11 +1,11 @@
-//! The words of the hub: ids, keys, tokens, events and the rules that need nothing but their arguments.
+//! The hub's domain model: ids, keys, tokens, events and pure rules.
 //!
-//! Nothing here reads a clock, draws a random number, touches a file or awaits: time and randomness
-//! arrive as arguments, so every function gives the same answer on every node and in every replay.
+//! Nothing here reads a clock, generates randomness, does I/O or awaits. Time and randomness are arguments, so every
+//! function is deterministic across nodes and replays.
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`id`] | device, module, hub, node, unit and partition ids, and the counters that fence ghosts |
+//! | [`id`] | device, module, hub, node, unit and partition ids, and fencing counters |
 //! | [`time`], [`etag`], [`sequence`] | timestamps, entity tags and preconditions, event positions |
 //! | [`event`] | an event's content, and the record that is replicated, stored and read as the same bytes |
 //! | [`channel`] | a device's subscriptions |
@@ -16,7 +16,7 @@
 //! | [`queue`] | cloud-to-device messages: their life, dead letters and feedback |
 //! | [`mod@file`] | uploads, files and their notifications |
 //! | [`job`] | jobs, rollouts, and the records of their targets |
-//! | [`x509`], [`grant`] | client certificates, the authorities behind them, and a session's authorization |
+//! | [`x509`], [`grant`] | client certificates, their CAs, and a session's authorization |
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
 //! | [`routing`] | routes, endpoints and the language of their conditions |
@@ -31,7 +31,7 @@
 //! | [`document`] | the kinds of documents that the meta group stores for a hub |
 //! | [`text`] | files, pipes and pasted values as people and programs save them |
 //! | [`nearest`] | the name that was meant by a mistyped one |
-//! | [`codec`], [`level`] | the one way in and out of versioned bincode, and what releases have in common |
+//! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
 pub mod byte_size;
 pub mod channel;

@@ -19,29 +19,29 @@ pub const MAX_STATUS_REASON_CHARS: usize = 128;
 pub const MAX_MANAGED_BY_CHARS: usize = 128;
 /// Characters of an Edge device's scope, `ms-azure-iot-edge://{id}-{number}`.
 pub const MAX_SCOPE_CHARS: usize = 256;
-/// Scopes of parents that a device can have: the service takes one.
+/// Maximum parent scopes per device; IoT Hub accepts one.
 pub const MAX_PARENT_SCOPES: usize = 1;
-/// Decoded bytes of a symmetric key that a client brings.
+/// Minimum decoded length of a client-supplied symmetric key.
 pub const MIN_KEY_BYTES: usize = 16;
-/// Decoded bytes of a symmetric key that a client brings.
+/// Maximum decoded length of a client-supplied symmetric key.
 pub const MAX_KEY_BYTES: usize = 64;
 /// Bytes of a symmetric key that the hub generates.
 pub const GENERATED_KEY_BYTES: usize = 32;
 /// Characters of a host name (RFC 1035 §2.3.4, without the trailing dot).
 pub const MAX_HOST_CHARS: usize = 253;
-/// Names and addresses of a hub besides the one in its connection strings. Ours.
+/// Maximum alternative names and addresses per hub. Roost-specific.
 pub const MAX_ALIASES: usize = 256;
 /// Characters of a shared access policy's name.
 pub const MAX_POLICY_NAME_CHARS: usize = 64;
 
 // Device streams: developer guide, "IoT Hub device streams (preview)".
 
-/// Seconds that a device has to answer, that tokens are valid after that, and that one end waits for the other.
+/// Timeout for each handshake step: the device's response, using the tokens, and waiting for the other end.
 pub const STREAM_HANDSHAKE_SECONDS: u64 = 60;
-/// Characters of a stream's name. Ours.
+/// Maximum length of a stream name. Roost-specific.
 pub const MAX_STREAM_NAME_CHARS: usize = 128;
 
-// A hub's share of the meta group. Ours.
+// Per-hub storage in the meta group. Roost-specific.
 
 /// Stored bytes of a hub's policies, certificate authorities, revocation lists and consumer groups together. It holds
 /// [`MAX_AUTHORITIES`] lists of [`MAX_CRL_BYTES`].
@@ -53,34 +53,33 @@ pub const MAX_HUB_DOCUMENTS_BYTES: usize = 32 * 1024 * 1024;
 
 // Access control: developer guide, "Control access" and "Authenticate identities with X.509 certificates".
 
-/// Shared access policies with ServiceConnect among a hub's.
+/// Maximum shared access policies with ServiceConnect per hub.
 pub const MAX_SERVICE_POLICIES: usize = 10;
-/// Certificate authorities of a hub.
+/// Maximum CAs per hub.
 pub const MAX_AUTHORITIES: usize = 25;
 /// Characters of a certificate authority's name.
 pub const MAX_AUTHORITY_NAME_CHARS: usize = 64;
 /// Bytes of a revocation list in DER: about seven thousand entries.
 pub const MAX_CRL_BYTES: usize = 256 * 1024;
-/// Certificates that a device may show.
+/// Maximum certificates in a device's chain.
 pub const MAX_CHAIN_CERTIFICATES: usize = 10;
-/// Bytes of the certificates that a device shows, in DER (TLS sends no more in one message).
+/// Maximum DER size of a device's chain (the limit of one TLS message).
 pub const MAX_CHAIN_BYTES: usize = 64 * 1024;
 
 // Events: developer guide, device-to-cloud messages and message format.
 
 /// The unit in which messages are metered, in bytes.
 pub const METER_BLOCK_BYTES: usize = 4096;
-/// Partitions of a hub that does not say how many.
 pub const DEFAULT_PARTITIONS: u16 = 4;
-/// Partitions of a hub.
+/// Maximum partitions per hub.
 pub const MAX_PARTITIONS: u16 = 128;
-/// Copies of a partition, at most.
+/// Maximum replicas per partition.
 pub const MAX_REPLICATION: u8 = 7;
 /// Characters of a consumer group's name (Event Hubs quotas).
 pub const MAX_CONSUMER_GROUP_CHARS: usize = 50;
 /// The consumer group that every hub has; names of groups are compared without case.
 pub const DEFAULT_CONSUMER_GROUP: &str = "$Default";
-/// The shortest time for which a hub can keep its events, in seconds. Ours.
+/// The shortest configurable event retention. Roost-specific.
 pub const MIN_RETENTION_SECONDS: u64 = 60;
 /// The smallest configurable retention size of a partition, in bytes. Roost's own limit.
 pub const MIN_RETENTION_BYTES: u64 = 16 * 1024 * 1024;
@@ -96,7 +95,7 @@ pub const CONNECT_TIMEOUT_SECONDS: u64 = 30;
 
 // Plug and Play: Digital Twin Model Identifier, "Limits".
 
-/// Characters of the model id that a device names when it connects: it is on every event.
+/// Maximum length of the model id sent at connect, which is copied to every event.
 pub const MAX_MODEL_ID_CHARS: usize = 2048;
 
 // Cloud-to-device messages: developer guide, cloud-to-device messages.
@@ -105,32 +104,32 @@ pub const MAX_MODEL_ID_CHARS: usize = 2048;
 pub const MAX_MESSAGE_ID_CHARS: usize = 128;
 /// Bytes of a cloud-to-device message.
 pub const MAX_DEVICEBOUND_BYTES: usize = 64 * 1024;
-/// Messages that wait for one device.
+/// Maximum queued messages per device.
 pub const MAX_DEVICEBOUND_QUEUE: u32 = 50;
 /// How long a receiver may hold a message, in seconds.
 pub const DEVICEBOUND_LOCK_SECONDS: u32 = 60;
-/// The shortest and longest time for which a request can ask to hold a message, in seconds.
+/// The range of lock durations that a request may specify, in seconds.
 pub const DEVICEBOUND_LOCK_RANGE: (u32, u32) = (1, 300);
-/// Deliveries of a message before it is given up, unless set otherwise (1 to 100).
+/// Default number of deliveries before a message is dead-lettered (1 to 100).
 pub const DEFAULT_DELIVERY_COUNT: u8 = 10;
-/// How long a message waits unless set otherwise, in seconds.
+/// Default time to live of a message.
 pub const DEFAULT_DEVICEBOUND_TTL_SECONDS: u32 = 3600;
 /// The longest time to live of a message, in seconds.
 pub const MAX_DEVICEBOUND_TTL_SECONDS: u32 = 2 * 24 * 3600;
-/// Records of feedback that one message carries.
+/// Maximum feedback records per message.
 pub const FEEDBACK_BATCH_RECORDS: usize = 64;
-/// How long a record of feedback waits for others, in seconds.
+/// How long feedback is delayed to fill a batch.
 pub const FEEDBACK_BATCH_SECONDS: u32 = 15;
 
 // Direct methods: developer guide, direct methods.
 
 /// Characters of a direct method's name: the topic must hold them, percent-encoded.
 pub const MAX_METHOD_NAME_CHARS: usize = 128;
-/// How long a device may take to answer unless the caller says otherwise, in seconds.
+/// Default response timeout.
 pub const DEFAULT_METHOD_RESPONSE_SECONDS: u32 = 30;
-/// The shortest time for an answer that a caller can ask for, in seconds.
+/// Minimum response timeout.
 pub const MIN_METHOD_RESPONSE_SECONDS: u32 = 5;
-/// The longest time for a connection, and for an answer, that a caller can ask for, in seconds.
+/// Maximum connect timeout and response timeout.
 pub const MAX_METHOD_TIMEOUT_SECONDS: u32 = 300;
 
 // Twins: developer guide, device twins.
@@ -145,27 +144,26 @@ pub const MAX_CONFIGURABLE_TWIN_BYTES: usize = 256 * 1024;
 /// The deepest nesting that an operator can allow.
 pub const MAX_CONFIGURABLE_TWIN_DEPTH: usize = 32;
 
-// Queries: developer guide, query language; all but the first two are ours.
+// Queries: developer guide, query language. All but the first two are Roost-specific.
 
 /// Characters of a query.
 pub const MAX_QUERY_CHARS: usize = 8192;
-/// Rows of a page of a query's answer, unless asked for otherwise.
+/// Default rows per result page.
 pub const DEFAULT_QUERY_PAGE: u32 = 100;
-/// Expressions, or lists, that lie in one another in a query.
+/// Maximum nesting depth of expressions and lists.
 pub const MAX_QUERY_DEPTH: usize = 64;
 /// Columns of a query.
 pub const MAX_QUERY_COLUMNS: usize = 100;
-/// Paths that a query groups by, and keys that it orders by.
+/// Maximum `GROUP BY` paths, and maximum `ORDER BY` keys.
 pub const MAX_QUERY_KEYS: usize = 8;
-/// Texts are put in order by this many bytes: a row's place must fit into a continuation token.
+/// Strings sort by a prefix of this length, so that a sort key fits in a continuation token.
 pub const QUERY_ORDER_BYTES: usize = 256;
-/// JSON of the columns in one row of a query's answer, in bytes. Without it, a query that selects a large section many
-/// times would multiply a twin by [`MAX_QUERY_COLUMNS`].
+/// Maximum JSON size of a result row. Without it, selecting a large section repeatedly would multiply a twin's size by
+/// [`MAX_QUERY_COLUMNS`].
 pub const MAX_QUERY_ROW_BYTES: usize = 4 * 1024 * 1024;
-/// Groups of a query's answer.
+/// Maximum groups in a query result.
 pub const MAX_QUERY_GROUPS: usize = 10_000;
-/// Bytes of a query's groups, all together: their keys and their aggregates. A node has to be able to send
-/// them to another one.
+/// Maximum total size of a query's group keys and aggregates, which must be sent between nodes.
 pub const MAX_QUERY_GROUP_BYTES: usize = 8 * 1024 * 1024;
 /// Bytes of a path that is indexed.
 pub const MAX_INDEX_PATH_BYTES: usize = 512;
@@ -180,26 +178,26 @@ pub const MAX_ENDPOINTS: usize = 100;
 pub const MAX_ROUTES: usize = 100;
 /// Enrichments of a hub.
 pub const MAX_ENRICHMENTS: usize = 10;
-/// The name of an endpoint or a route, and the key of an enrichment.
+/// Maximum length of an endpoint name, route name or enrichment key.
 pub const MAX_ROUTING_NAME_CHARS: usize = 64;
-/// A hub's routing as it is stored, certificates included.
+/// Maximum stored size of a hub's routing, including certificates.
 pub const MAX_ROUTING_BYTES: usize = 256 * 1024;
-/// The text of a route's condition.
+/// Maximum length of a route condition.
 pub const MAX_CONDITION_BYTES: usize = 4096;
-/// Brackets, calls and signs inside each other.
+/// Maximum nesting depth of parentheses, calls and unary operators.
 pub const MAX_CONDITION_DEPTH: usize = 32;
-/// A text that a condition puts together; a longer one is undefined.
+/// Maximum length of a string built by a condition; a longer one is undefined.
 pub const MAX_CONDITION_TEXT_BYTES: usize = 256 * 1024;
-/// All texts that one condition reads and makes for one message; past it the condition is undefined.
+/// Maximum string bytes that a condition reads and builds per message; beyond it the condition is undefined.
 pub const MAX_CONDITION_WORK_BYTES: usize = 4 * 1024 * 1024;
-/// Messages that were set aside and are listed, for each endpoint and partition.
+/// Maximum dead letters listed per endpoint and partition.
 pub const MAX_SET_ASIDE: usize = 50;
-/// The reason for which an endpoint has failed or refused a message; more is cut off.
+/// An endpoint's failure reason is truncated to this length.
 pub const MAX_FAILURE_REASON_CHARS: usize = 400;
 
 /// Ids that a job lists as its targets.
 pub const MAX_JOB_DEVICE_IDS: usize = 10_000;
-/// Bytes of a method's answer that a job's record keeps.
+/// A method response in a job record is truncated to this length.
 pub const MAX_JOB_ANSWER_BYTES: usize = 4096;
 /// Files to which one job hands out links.
 pub const MAX_JOB_FILES: usize = 16;
@@ -211,7 +209,7 @@ pub const MAX_FILE_NAME_CHARS: usize = 1024;
 /// Bytes of a file's content type, encoding and metadata together.
 pub const MAX_FILE_HEADER_BYTES: usize = 8 * 1024;
 
-/// A limit that can't be kept.
+/// A limit outside its allowed range.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{name} must be from {min} to {max}, not {value}")]
 pub struct InvalidLimits {
@@ -245,47 +243,47 @@ pub struct Limits {
     pub max_consumer_groups: u32,
     /// Readers of one partition in one consumer group (Event Hubs quotas).
     pub max_readers_per_group: u32,
-    /// Rows of a page of a query's answer, whatever a caller asks for (query language).
+    /// Rows per result page, regardless of the requested size (query language).
     pub max_query_page: u32,
-    /// Paths that are indexed in a partition because queries ask for them; 0 switches indexes off. Ours.
+    /// Automatically indexed paths per partition; 0 disables indexes. Roost-specific.
     pub max_indexed_paths: u32,
-    /// Direct methods that wait for one device's answer at a time.
+    /// Direct methods in flight per device.
     pub max_methods_in_flight: u32,
-    /// Payload of a direct method and of its answer, in bytes (direct methods).
+    /// Payload of a direct method's request or response, in bytes (direct methods).
     pub max_method_payload_bytes: usize,
-    /// Size of a twin's tags in the hub's measure, in bytes (device twins).
+    /// Size of a twin's tags as IoT Hub counts it, in bytes (device twins).
     pub max_tags_bytes: usize,
-    /// Size of a twin's desired properties in the hub's measure, in bytes (device twins).
+    /// Size of a twin's desired properties as IoT Hub counts it, in bytes (device twins).
     pub max_desired_bytes: usize,
-    /// Size of a twin's reported properties in the hub's measure, in bytes (device twins).
+    /// Size of a twin's reported properties as IoT Hub counts it, in bytes (device twins).
     pub max_reported_bytes: usize,
     /// Size of a key in a twin, in bytes of UTF-8 (device twins).
     pub max_twin_key_bytes: usize,
-    /// Size of a text or an array in a twin, in bytes (device twins).
+    /// Size of a string or array in a twin, in bytes (device twins).
     pub max_twin_value_bytes: usize,
-    /// Objects inside each other in a twin's section, the section itself not counted (device twins).
+    /// Object nesting depth in a twin section, excluding the section itself (device twins).
     pub max_twin_depth: usize,
-    /// Cloud-to-device messages that wait for one device, those that it holds included.
+    /// Queued cloud-to-device messages per device, including locked ones.
     pub max_devicebound_messages: u32,
     /// Size of a cloud-to-device message as [`crate::Event::size`] counts it, in bytes.
     pub max_devicebound_bytes: usize,
-    /// How long a message waits unless its sender says otherwise, in seconds.
+    /// Default time to live of a message.
     pub devicebound_ttl_seconds: u32,
-    /// The longest that a sender can let a message wait, in seconds.
+    /// Maximum time to live that a sender may set.
     pub max_devicebound_ttl_seconds: u32,
-    /// How long a receiver may hold a message or a batch of feedback, in seconds.
+    /// How long a receiver may hold a message or a feedback batch, in seconds.
     pub devicebound_lock_seconds: u32,
     /// How often a message may be abandoned before it becomes a dead letter; up to 100.
     pub max_delivery_count: u8,
-    /// Dead letters that are kept for one device; the oldest goes first. Not in IoT Hub.
+    /// Dead letters that are kept for one device; the oldest is evicted first. Not in IoT Hub.
     pub max_dead_letters: u32,
-    /// How long a record of feedback waits to be read, in seconds.
+    /// Time to live of a feedback record.
     pub feedback_ttl_seconds: u32,
-    /// How long a record of feedback waits for others to be read with, in seconds.
+    /// How long feedback is delayed to fill a batch.
     pub feedback_batch_seconds: u32,
-    /// How often a batch of feedback may be abandoned before it is dropped; up to 100.
+    /// How often a feedback batch may be abandoned before it is dropped; up to 100.
     pub max_feedback_delivery_count: u8,
-    /// Records of feedback that wait in one partition; the oldest goes first. Not in IoT Hub.
+    /// Feedback records that wait in one partition; the oldest is evicted first. Not in IoT Hub.
     pub max_feedback_records: u32,
 }
 
@@ -328,15 +326,14 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The most that a device has to say in one piece, in bytes: a message, the answer to a method, or
-    /// what it reports.
+    /// Returns the largest payload that a device may send: a message, method response or reported properties.
     pub fn max_payload_bytes(&self) -> usize {
         self.max_message_bytes
             .max(self.max_method_payload_bytes)
             .max(MAX_CONFIGURABLE_TWIN_BYTES)
     }
 
-    /// Checks that every limit can be kept; names the first that can't.
+    /// Checks the range of every limit and reports the first violation.
     pub fn validate(&self) -> Result<(), InvalidLimits> {
         let bytes = MAX_CONFIGURABLE_MESSAGE_BYTES as u64;
         let (any, long) = (u64::from(u32::MAX), u64::MAX);
@@ -399,7 +396,7 @@ impl Limits {
             ),
         ]
         .into_iter()
-        .chain(self.of_queues())
+        .chain(self.queue_ranges())
         .find(|(_, max, value)| !(1..=*max).contains(value))
         .map_or(Ok(()), |(name, max, value)| {
             Err(InvalidLimits {
@@ -413,8 +410,8 @@ impl Limits {
 }
 
 impl Limits {
-    /// Name, largest value and value of the limits on cloud-to-device messages.
-    fn of_queues(&self) -> [(&'static str, u64, u64); 11] {
+    /// Returns `(name, maximum, value)` for each cloud-to-device limit.
+    fn queue_ranges(&self) -> [(&'static str, u64, u64); 11] {
         let any = u64::from(u32::MAX);
         [
             (
@@ -514,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_the_services_and_can_be_kept() {
+    fn the_defaults_match_iot_hub_and_are_valid() {
         let limits = Limits::default();
         assert_eq!(limits.max_message_bytes, 262_144);
         assert_eq!(limits.max_batch_bytes, 262_144);
@@ -522,17 +519,17 @@ mod tests {
         assert_eq!(limits.validate(), Ok(()));
     }
 
-    /// A limit set to this, if it can be written down at all.
+    /// Returns the defaults with one limit overridden, or `None` if `value` does not fit its type.
     fn set(name: &str, value: u64) -> Option<Limits> {
         serde_json::from_str(&format!("{{\"{name}\": {value}}}")).ok()
     }
 
     #[test]
-    fn every_limit_is_kept_at_its_ends_and_refused_one_past() {
+    fn every_limit_is_accepted_at_its_bounds_and_refused_beyond() {
         let names = serde_json::to_value(Limits::default()).unwrap();
         for name in names.as_object().unwrap().keys() {
             let (twin, message) = (MAX_CONFIGURABLE_TWIN_BYTES, MAX_CONFIGURABLE_MESSAGE_BYTES);
-            let most = match name.as_str() {
+            let max_value = match name.as_str() {
                 "max_message_bytes"
                 | "max_batch_bytes"
                 | "max_method_payload_bytes"
@@ -549,9 +546,9 @@ mod tests {
                 "max_identities" => u64::MAX,
                 _ => u32::MAX.into(),
             };
-            // Without indexes every query looks at every twin, which some may want.
+            // Zero is valid here: it disables indexes.
             let least = u64::from(name != "max_indexed_paths");
-            // No message can wait longer than the default says without it being lower, too.
+            // The default TTL must not exceed the maximum, so lower it too.
             let fits = |value| {
                 let mut limits = set(name, value)?;
                 if name == "max_devicebound_ttl_seconds" {
@@ -560,12 +557,12 @@ mod tests {
                 limits.validate().ok()
             };
             assert_eq!(fits(least), Some(()), "{name} at its least");
-            assert_eq!(fits(most), Some(()), "{name} at its most");
+            assert_eq!(fits(max_value), Some(()), "{name} at its maximum");
             if least > 0 {
                 assert_eq!(fits(0), None, "{name} of 0");
             }
-            if let Some(past) = most.checked_add(1) {
-                assert_eq!(fits(past), None, "{name} one past its most");
+            if let Some(past) = max_value.checked_add(1) {
+                assert_eq!(fits(past), None, "{name} one past its maximum");
             }
         }
         let refused = set("max_delivery_count", 101).unwrap().validate();

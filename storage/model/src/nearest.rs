@@ -1,33 +1,32 @@
-//! Suggests the nearest known name for a mistyped setting, member of a document, parameter or field of a
-//! twin.
+//! Suggests the nearest known name for a mistyped setting, parameter or field.
 //!
-//! Letter case and signs make no difference: `device_id`, `Device-ID` and `deviceId` are one name.
+//! Case and punctuation are ignored: `device_id`, `Device-ID` and `deviceId` are equal.
 
-/// Characters of the longest name that is compared: each one costs as much as all known names have.
-const LONGEST: usize = 100;
-/// More changes than these make another setting.
-const FAR: usize = 3;
+/// Longer input is not compared, because the cost is its length times the total length of the known names.
+const MAX_NAME_BYTES: usize = 100;
+/// Maximum edit distance for [`Reach::Related`].
+const MAX_EDIT_DISTANCE: usize = 3;
 
-/// How far a name may be from the one that was meant. The more else it could stand for, the closer it has to be.
+/// How loosely to match. The more likely an unknown name is intentional, the stricter the match should be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
-    /// Mistyped, by a third of its letters at most. For names that may be right elsewhere: `region` in a
-    /// query of twins means a tag, not `version`.
+    /// At most a third of the letters differ. For names that may be intentional: `region` in a twin query means a tag,
+    /// not `version`.
     Mistyped,
-    /// Or with another word before it: `deviceId` is `id` in an import.
+    /// Also matches a name with a prefix: `deviceId` suggests `id` in an import.
     Qualified,
-    /// Or with more or fewer words, or half of its letters mistyped. For closed lists such as settings, where every
-    /// other name is a mistake.
+    /// Matches substrings, or up to half of the letters differing. For closed lists such as settings, where every
+    /// unknown name is a mistake.
     Related,
 }
 
-/// The known name that `given` is nearest to, if it is within reach. Of several that are equally near it is the first.
+/// Returns the known name closest to `given` within `reach`. Ties go to the first.
 pub fn nearest<'a>(
     given: &str,
     known: impl IntoIterator<Item = &'a str>,
     reach: Reach,
 ) -> Option<&'a str> {
-    if given.len() > LONGEST {
+    if given.len() > MAX_NAME_BYTES {
         return None;
     }
     let given = plain(given);
@@ -39,7 +38,7 @@ pub fn nearest<'a>(
         .map(|(_, name)| name)
 }
 
-/// Whether names differ in letter case and signs alone.
+/// Returns whether the names are equal, ignoring case and punctuation.
 pub fn is_same(one: &str, other: &str) -> bool {
     plain(one) == plain(other)
 }
@@ -52,23 +51,22 @@ fn plain(name: &str) -> String {
 // === impl Reach ===
 
 impl Reach {
-    /// Compares plain names: by how they are alike, then by the letters that differ, then by the first one, which is
-    /// mistyped least.
+    /// Ranks a match of normalized names by kind, then edit distance, then the first letter, which is rarely mistyped.
     fn distance(self, given: &str, known: &str) -> Option<(usize, usize, bool)> {
         let letters = |name: &str| name.chars().count();
         let (own, other) = (letters(given), letters(known));
         let changes = strsim::damerau_levenshtein(given, known);
         let is_mistyped = changes * 3 <= own.max(other);
-        let begins_otherwise = given.chars().next() != known.chars().next();
+        let first_differs = given.chars().next() != known.chars().next();
         match self {
-            Reach::Mistyped => is_mistyped.then_some((0, changes, begins_otherwise)),
-            Reach::Qualified if is_mistyped => Some((0, changes, begins_otherwise)),
+            Reach::Mistyped => is_mistyped.then_some((0, changes, first_differs)),
+            Reach::Qualified if is_mistyped => Some((0, changes, first_differs)),
             Reach::Qualified => (other > 0 && given.ends_with(known)).then_some((1, 0, false)),
             Reach::Related => {
                 let is_part =
                     own.min(other) > 2 && (given.contains(known) || known.contains(given));
                 let rank = if is_part { changes.min(1) } else { changes };
-                (rank <= FAR.min(own / 2)).then_some((rank, changes, begins_otherwise))
+                (rank <= MAX_EDIT_DISTANCE.min(own / 2)).then_some((rank, changes, first_differs))
             }
         }
     }
@@ -106,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_before_the_name_is_no_other_name_where_documents_differ_in_that() {
+    fn qualified_matching_allows_a_prefix() {
         let known = ["id", "importMode", "status", "tags"];
         let cases = [
             ("ImportModee", Some("importMode")),
@@ -143,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_name_comes_before_the_first_and_the_first_before_equals() {
+    fn the_nearest_name_wins_and_ties_go_to_the_first() {
         let known = ["formal", "forms", "form"];
         assert_meant(
             Reach::Mistyped,
@@ -161,7 +159,7 @@ mod tests {
 
     #[test]
     fn a_name_longer_than_any_is_not_compared() {
-        let long = "a".repeat(LONGEST + 1);
+        let long = "a".repeat(MAX_NAME_BYTES + 1);
         for reach in [Reach::Mistyped, Reach::Qualified, Reach::Related] {
             assert_eq!(nearest(&long, [long.as_str()], reach), None);
             assert_eq!(nearest(&long[1..], [&long[1..]], reach), Some(&long[1..]));

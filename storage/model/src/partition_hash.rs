@@ -6,11 +6,11 @@
 
 use crate::id::{DeviceId, PartitionId};
 
-/// Logical partitions, which are dealt out evenly to the real ones.
+/// The number of logical partitions, which map evenly onto the physical ones.
 const LOGICAL: i32 = i16::MAX as i32;
 
-/// The partition, of `count`, that a device and its modules live in. The case of the id's letters
-/// does not matter. A count of 0 is taken as 1.
+/// Returns the partition, of `count`, that a device and its modules live in. The case of the id's letters does not
+/// matter. A count of 0 is taken as 1.
 pub fn partition_of(device: &DeviceId, count: u16) -> PartitionId {
     let key = device.as_str().to_ascii_uppercase();
     let (first, second) = lookup3(key.as_bytes());

@@ -9,7 +9,7 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use thiserror::Error;
 
-/// Why a text is not a list of permissions.
+/// The error returned when a string is not a list of permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0:?} is not a permission")]
 pub struct InvalidPermissions(pub String);
@@ -40,7 +40,7 @@ impl Permissions {
     pub const DEVICE_CONNECT: Self = Self(0b1000);
     pub const ALL: Self = Self(0b1111);
 
-    /// Whether all of `needed` is in this set.
+    /// Returns whether all of `needed` is in this set.
     pub const fn contains(self, needed: Self) -> bool {
         self.0 & needed.0 == needed.0
     }
@@ -53,7 +53,7 @@ impl Permissions {
         self.0 == 0
     }
 
-    /// Reads a comma-separated list; an empty text is an empty set.
+    /// Parses a comma-separated list. An empty string is the empty set.
     pub fn parse(text: &str) -> Result<Self, InvalidPermissions> {
         if text.trim().is_empty() {
             return Ok(Self::NONE);
@@ -69,7 +69,7 @@ impl Permissions {
             })
     }
 
-    /// Writing implies reading.
+    /// Adds implied permissions: `RegistryWrite` implies `RegistryRead`.
     const fn closed(self) -> Self {
         if self.0 & 0b0010 == 0 {
             self

@@ -1,4 +1,4 @@
-//! What the log knows of devices that speak plain MQTT: their logins, their publishes and retained messages.
+//! Replicated state of plain MQTT devices: logins, publishes and retained messages.
 
 mod password;
 mod publish;
@@ -13,21 +13,21 @@ use crate::key::KeyFingerprint;
 use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
 
-/// The number under which a session keeps the plain dialect over TCP or TLS.
+/// The session protocol code of plain MQTT over TCP or TLS.
 pub const PROTOCOL: u8 = 6;
-/// The same over WebSocket.
+/// The session protocol code of plain MQTT over WebSocket.
 pub const WEBSOCKET_PROTOCOL: u8 = 7;
 /// `managedBy` of a module that stands for one connection, and is deleted with it.
 pub const CLIENT_MODULE_OWNER: &str = "roost-mqtt";
 /// The layout of the values of this module in key-value entries.
 pub const VERSION: u8 = 1;
 
-/// Whether a session's protocol is the plain dialect.
+/// Returns whether a session's protocol is the plain dialect.
 pub const fn is_plain(protocol: u8) -> bool {
     matches!(protocol, PROTOCOL | WEBSOCKET_PROTOCOL)
 }
 
-/// What lets a device connect with plain MQTT.
+/// A device's plain MQTT profile and passwords.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Login {
     /// Without one the device is refused, whatever its password.
@@ -40,15 +40,15 @@ pub struct Login {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Retained {
     pub topic: String,
-    /// The device to whose limits it counts.
+    /// The device whose quota the message counts against.
     pub device: DeviceId,
-    /// Of its event in the partition's stream.
+    /// The event's position in the partition's stream.
     pub sequence: SequenceNumber,
     pub enqueued_at: Timestamp,
     pub record: Record,
 }
 
-/// The most that one device may retain.
+/// Per-device limits on retained messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct RetainedLimits {
     pub topics: u64,
@@ -60,7 +60,7 @@ impl Login {
         self.primary.iter().chain(&self.secondary)
     }
 
-    /// Whether it admits a connection with this profile and this password, or without a password.
+    /// Returns whether it admits a connection with this profile and this password, or without a password.
     pub fn admits(&self, profile: Option<&str>, password: Option<KeyFingerprint>) -> bool {
         let has = |used| self.passwords().any(|hash| hash.fingerprint() == used);
         profile.is_some() && self.profile.as_deref() == profile && password.is_none_or(has)

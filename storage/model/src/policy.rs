@@ -9,14 +9,14 @@ use crate::key::SymmetricKey;
 use crate::limits::MAX_POLICY_NAME_CHARS;
 use crate::permission::Permissions;
 
-/// Why a policy cannot be.
+/// An invalid shared access policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidPolicy {
     #[error(
         "the name of a policy has 1 to {MAX_POLICY_NAME_CHARS} letters, digits, `-`, `.` or `_`"
     )]
     Name,
-    #[error("a policy without permissions is good for nothing")]
+    #[error("a policy must have at least one permission")]
     NoPermissions,
 }
 
@@ -60,14 +60,13 @@ impl SharedAccessPolicy {
         }
     }
 
-    /// An entity tag that changes with every change of the policy and reveals nothing of its keys.
+    /// Returns an entity tag that changes with every change of the policy and reveals nothing of its keys.
     pub fn etag(&self) -> ETag {
         let digest = digest::digest(&digest::SHA256, &codec::encode(1, self));
         let head = digest.as_ref().iter().take(8);
         ETag(head.fold(0, |tag, byte| tag << 8 | u64::from(*byte)))
     }
 
-    /// The key in a slot, to be replaced.
     pub fn key_mut(&mut self, slot: KeySlot) -> &mut SymmetricKey {
         match slot {
             KeySlot::Primary => &mut self.primary,
@@ -75,13 +74,13 @@ impl SharedAccessPolicy {
         }
     }
 
-    /// Both keys, the primary first.
+    /// Returns both keys, the primary first.
     pub fn keys(&self) -> [&SymmetricKey; 2] {
         [&self.primary, &self.secondary]
     }
 }
 
-/// The policies of a new hub, with two keys each from `next_key`.
+/// Returns the policies of a new hub, with two keys each from `next_key`.
 ///
 /// Source: IoT Hub developer guide, "Access control and permissions".
 pub fn default_policies(mut next_key: impl FnMut() -> SymmetricKey) -> Vec<SharedAccessPolicy> {

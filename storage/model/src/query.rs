@@ -1,4 +1,4 @@
-//! The query language over twins: text in, values out.
+//! The twin query language.
 //!
 //! ```text
 //!  text ─ lexer ─► tokens ─ parser ─► Query ─ Program::compile ─► Program
@@ -7,9 +7,9 @@
 //!                                        aggregate, order ◄────────┘
 //! ```
 //!
-//! A [`Query`] is the text as a tree; printing it gives text that parses to the same tree. A [`Program`] is
-//! that tree made ready for a million rows: every distinct path has a number (a [`Slot`]), and the caller
-//! supplies each row's value for it. Nothing here knows how a row is stored.
+//! A [`Query`] is the syntax tree, and round-trips through printing and parsing. A [`Program`] is its compiled form:
+//! every distinct path gets a [`Slot`], whose value the caller supplies for each row. This module is independent of row
+//! storage.
 //!
 //! Source: IoT Hub developer guide, "IoT Hub query language for device and module twins, jobs, and message
 //! routing". Beyond it: `ORDER BY`, `LIKE`, `TOP`, several `GROUP BY` paths and the `IS_…` functions.

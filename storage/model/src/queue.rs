@@ -5,14 +5,13 @@
 //!  ( ) ──────────► Enqueued ─────────────────► Invisible ───────────────► gone        Success
 //!                   │ ▲  ▲                      │  │  │
 //!                   │ │  └── lock timeout ──────┘  │  └─ reject ────────► dead letter  Rejected
-//!                   │ └───── abandon, count + 1 ───┴─ count at its most ► dead letter  DeliveryCountExceeded
+//!                   │ └───── abandon, count + 1 ───┴─ count at maximum  ► dead letter  DeliveryCountExceeded
 //!                   ├─ expiry ──────────────────────────────────────────► dead letter  Expired
 //!                   └─ purge ───────────────────────────────────────────► gone         Purged
 //! ```
 //!
-//! The words on the right are what feedback says. Nothing here reads a clock: a lock has lapsed when
-//! the moment that is given is past it. Source: IoT Hub developer guide, "Send cloud-to-device
-//! messages from an IoT hub", life cycle.
+//! The right column is the feedback status. Nothing here reads a clock: lock expiry is checked against a time argument.
+//! Source: IoT Hub developer guide, "Send cloud-to-device messages from an IoT hub", life cycle.
 
 mod acknowledge;
 mod dead_letter;

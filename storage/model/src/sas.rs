@@ -1,8 +1,7 @@
 //! Shared access signatures: `SharedAccessSignature sr={uri}&sig={base64}&se={seconds}[&skn={policy}]`.
 //!
-//! The signature is HMAC-SHA256 over `sr`, exactly as it stands in the token, a newline and `se`, exactly
-//! as it stands in the token. Source: IoT Hub developer guide, "Control access with shared access
-//! signatures".
+//! The signature is HMAC-SHA256 over `sr`, a newline and `se`, both exactly as written in the token. Source: IoT Hub
+//! developer guide, "Control access with shared access signatures".
 
 use std::borrow::Cow;
 use std::fmt;
@@ -26,7 +25,7 @@ const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-/// Why a text is not a shared access signature. Says nothing of its contents.
+/// A SAS token parse error. Never contains the token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum SasError {
     #[error("token does not begin with SharedAccessSignature")]
@@ -43,10 +42,10 @@ pub enum SasError {
     Expiry,
 }
 
-/// A parsed token. That it parsed says nothing about whether it is genuine: see [`Self::verify`].
+/// A parsed, unverified token. See [`Self::verify`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct SasToken {
-    /// `sr` and `se` as they stand in the token, joined by a newline.
+    /// The raw `sr` and `se`, joined by a newline.
     signed: String,
     resource: Resource,
     signature: Vec<u8>,
@@ -55,7 +54,7 @@ pub struct SasToken {
 }
 
 impl SasToken {
-    /// Reads a token; its fields may stand in any order, unknown ones are ignored.
+    /// Parses a token. Fields may be in any order, and unknown ones are ignored.
     pub fn parse(text: &str) -> Result<Self, SasError> {
         let (scheme, fields) = crate::text::tidy(text)
             .split_once(' ')
@@ -85,23 +84,22 @@ impl SasToken {
         })
     }
 
-    /// The shared access policy whose key signed it (`skn`); without one it is an identity's own key.
+    /// Returns the shared access policy whose key signed it (`skn`); without one it is an identity's own key.
     pub fn policy(&self) -> Option<&str> {
         self.policy.as_deref()
     }
 
-    /// The host in the token's resource, as it was written.
+    /// Returns the host in the token's resource, as it was written.
     pub fn host(&self) -> &str {
         &self.resource.host
     }
 
-    /// The token's resource: the path behind the host, decoded, by segments.
+    /// Returns the decoded path segments of the token's resource.
     pub fn path(&self) -> &[String] {
         &self.resource.segments
     }
 
-    /// The id at a place in that path. One that was encoded twice, as .NET's device SDK does it, is decoded
-    /// twice.
+    /// Returns the id at an index of [`Self::path`], undoing the .NET device SDK's double encoding.
     pub fn id_at(&self, place: usize) -> Cow<'_, str> {
         let segment = self.resource.segments.get(place);
         segment.map_or(Cow::Borrowed(""), |segment| decode_again(segment))
@@ -111,24 +109,24 @@ impl SasToken {
         self.expires_at
     }
 
-    /// True from the moment of expiry on.
+    /// Returns whether `now` is at or after the expiry.
     pub fn is_expired(&self, now: Timestamp) -> bool {
         now >= self.expires_at
     }
 
-    /// Whether the key signed this token, in constant time. Event Hubs clients, whose resources are
-    /// written as `sb://` or `amqps://`, take the text of the key for its bytes.
+    /// Returns whether `key` signed this token, in constant time. Event Hubs clients (`sb://` or `amqps://` resources)
+    /// use the base64 string as the HMAC key.
     pub fn verify(&self, key: &SymmetricKey) -> bool {
         let signed = self.signed.as_bytes();
         let as_text = self.resource.event_hubs && key.verify_as_text(signed, &self.signature);
         key.verify(signed, &self.signature) || as_text
     }
 
-    /// Whether the token is for this resource of this hub, given as decoded path segments, such as
-    /// `["devices", "dev1"]`: its own path is a prefix, by whole segments.
+    /// Returns whether the token is for `hub` and its path is a segment-wise prefix of `resource`, a decoded path such
+    /// as `["devices", "dev1"]`.
     ///
-    /// Hosts are compared without case, ids with it. Event Hubs clients write `sb://host/entity` and lower
-    /// the case of all of it, so in that form the path is compared without case, except where it names ids.
+    /// Hosts are case-insensitive and ids are not. Event Hubs clients lower-case all of `sb://host/entity`, so such a
+    /// path is case-insensitive unless it contains ids.
     pub fn covers(&self, hub: &HubName, resource: &[&str]) -> bool {
         self.resource.covers(hub, resource)
     }
@@ -144,7 +142,7 @@ impl fmt::Debug for SasToken {
     }
 }
 
-/// The known fields, as they stand in the token.
+/// The known fields, still percent-encoded.
 #[derive(Default)]
 struct Fields<'a> {
     resource: Option<&'a str>,
@@ -181,7 +179,7 @@ fn decode(text: &str) -> Result<String, SasError> {
     }
 }
 
-/// Seconds since the Unix epoch, with or without decimals; those past the millisecond are dropped.
+/// Parses possibly fractional seconds since the Unix epoch, truncating to milliseconds.
 fn parse_expiry(text: &str) -> Result<Timestamp, SasError> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -199,7 +197,7 @@ fn parse_expiry(text: &str) -> Result<Timestamp, SasError> {
     ))
 }
 
-/// How Event Hubs clients begin their resources: Python and JavaScript, Java, .NET.
+/// The resource schemes of Event Hubs clients: Python and JavaScript, Java, and .NET respectively.
 const EVENT_HUBS: [&str; 3] = ["sb", "amqp", "amqps"];
 
 /// The parsed resource of a token.
@@ -220,7 +218,7 @@ impl Resource {
         while segments.last().is_some_and(String::is_empty) {
             segments.pop();
         }
-        // Old samples end in `/api-version=2016-11-14`. Where an id belongs (`devices/…`) it is one.
+        // Old samples append `/api-version=2016-11-14`. Strip it, unless it is in the position of an id.
         let id_place = segments.len().is_multiple_of(2);
         if !id_place && segments.last().is_some_and(|last| is_api_version(last)) {
             segments.pop();
@@ -250,7 +248,7 @@ impl Resource {
     }
 }
 
-/// .NET's device SDK encodes ids before it encodes the whole resource.
+/// Decodes an id a second time, because the .NET device SDK encodes ids before encoding the whole resource.
 fn decode_again(segment: &str) -> Cow<'_, str> {
     if is_encoded_twice(segment) {
         percent_decode_str(segment).decode_utf8_lossy()
@@ -259,8 +257,8 @@ fn decode_again(segment: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether a segment, decoded once, may be an id that was encoded by itself: then only characters are encoded for which
-/// that is needed. `%41` is an id of its own, and not `A`.
+/// Returns whether a once-decoded segment may still be encoded, that is, escapes only characters that need it. `%41` is
+/// a literal id, not `A`.
 fn is_encoded_twice(segment: &str) -> bool {
     let mut parts = segment.split('%').skip(1);
     parts.all(|part| {
@@ -273,8 +271,8 @@ fn is_api_version(segment: &str) -> bool {
     segment.trim_start_matches('?').starts_with("api-version=")
 }
 
-/// Makes a token. `resource_uri_encoded` is `sr` as it will stand in the token, percent-encoded, such as
-/// `hub.example%2Fdevices%2Fdev1`; [`encode_resource`] makes one. The expiry is cut to whole seconds.
+/// Creates a token. `resource_uri_encoded` is the percent-encoded `sr`, such as `hub.example%2Fdevices%2Fdev1` (see
+/// [`encode_resource`]). The expiry is truncated to seconds.
 pub fn sign(
     resource_uri_encoded: &str,
     key: &SymmetricKey,
@@ -293,8 +291,7 @@ pub fn sign(
     token
 }
 
-/// The `sr` of a resource of a hub, given as decoded path segments: joined by `/`, then percent-encoded as
-/// one.
+/// Returns the `sr` of a resource of a hub, given as decoded path segments: joined by `/`, then percent-encoded as one.
 pub fn encode_resource(hub: &HubName, resource: &[&str]) -> String {
     let mut uri = hub.as_str().to_owned();
     for segment in resource {

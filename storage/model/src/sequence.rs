@@ -3,7 +3,7 @@
 use crate::id::number_type;
 
 number_type! {
-    /// The place of an event in its partition: the first is 0, then without gaps. Never reused.
+    /// An event's position in its partition, consecutive from 0. Never reused.
     ///
     /// The text form, decimal, is also the event's offset (`x-opt-offset`): the hub's stream is
     /// addressed by sequence number alone.
@@ -14,12 +14,12 @@ impl SequenceNumber {
     /// Where the first event of a partition goes.
     pub const FIRST: Self = Self(0);
 
-    /// The position `count` events further, or `None` past the end of the number space.
+    /// Returns the position `count` events further, or `None` past the end of the number space.
     pub fn checked_add(self, count: u64) -> Option<Self> {
         self.0.checked_add(count).map(Self)
     }
 
-    /// The position after this one; stays at the end of the number space.
+    /// Returns the next position, saturating.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }

@@ -1,9 +1,8 @@
-//! Text as people, editors and spreadsheets save it: one way in for files, pipes, request bodies and
-//! pasted values.
+//! Lenient input handling for files, pipes, request bodies and pasted values.
 //!
 //! ```text
 //!  bytes ─► Decoder ─► UTF-8, lines end with \n ─► Documents ─► many JSON documents, each with its line
-//!           decode: for what is there as a whole   document ─► the one JSON document of a short text
+//!           decode: for a complete input           document ─► the one JSON document of a short text
 //!  a pasted value ─► tidy ─► without quotes, blanks and invisible characters around it
 //! ```
 

@@ -26,7 +26,7 @@ impl OperationClass {
         Self::Job,
     ];
 
-    /// The name of its limit in the section `throttle`, and its label in metrics.
+    /// Returns the name of its limit in the section `throttle`, and its label in metrics.
     pub const fn setting(self) -> &'static str {
         match self {
             Self::Telemetry => "telemetry_per_second",
@@ -41,8 +41,8 @@ impl OperationClass {
     }
 }
 
-/// A node's max-min fair share of `limit`, given its own demand and that of the other nodes. The shares of all nodes
-/// add up to the limit: what nobody asks for is split evenly.
+/// Returns a node's max-min fair share of `limit`, given its own demand and that of the other nodes. The shares of all
+/// nodes add up to the limit: what nobody asks for is split evenly.
 pub fn fair_share(limit: f64, own: f64, others: &[f64]) -> f64 {
     let mut demands = [others, &[own]].concat();
     demands.sort_by(f64::total_cmp);

@@ -1,4 +1,4 @@
-//! Moments in time. There is no clock here: a moment always arrives as an argument.
+//! Timestamps. This module never reads a clock.
 
 use std::fmt::{self, Write as _};
 use std::str::FromStr;
@@ -13,7 +13,7 @@ const NEVER_TEXT: &str = "0001-01-01T00:00:00";
 /// 9999-12-31T23:59:59.999Z: the last millisecond with a four-digit year.
 const LAST_PRINTABLE: u64 = 253_402_300_799_999;
 
-/// Why a text is not a moment.
+/// A timestamp parse error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not an iso 8601 date and time between 1970 and 9999")]
 pub struct InvalidTimestamp;
@@ -35,17 +35,16 @@ pub struct InvalidTimestamp;
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// The time of something that has not happened. Smaller than any real moment.
+    /// The time of something that has not happened. Earlier than any real timestamp.
     pub const NEVER: Self = Self(0);
-    /// Later than any moment.
     pub const MAX: Self = Self(u64::MAX);
 
-    /// From whole seconds since the Unix epoch; [`Timestamp::MAX`] if that overflows.
+    /// Converts seconds since the Unix epoch, saturating at [`Timestamp::MAX`].
     pub const fn from_secs(seconds: u64) -> Self {
         Self(seconds.saturating_mul(1000))
     }
 
-    /// Whole seconds since the Unix epoch, rounded down.
+    /// Returns whole seconds since the Unix epoch, rounded down.
     pub const fn as_secs(self) -> u64 {
         self.0 / 1000
     }
@@ -58,25 +57,25 @@ impl Timestamp {
         self.0 == Self::NEVER.0
     }
 
-    /// This moment and a while later; [`Timestamp::MAX`] if that overflows.
+    /// Adds `duration`, saturating at [`Timestamp::MAX`].
     pub fn saturating_add(self, duration: Duration) -> Self {
         let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self(self.0.saturating_add(millis))
     }
 
-    /// This moment and a while earlier; [`Timestamp::NEVER`] if that is before the Unix epoch.
+    /// Subtracts `duration`, saturating at [`Timestamp::NEVER`].
     pub fn saturating_sub(self, duration: Duration) -> Self {
         let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self(self.0.saturating_sub(millis))
     }
 
-    /// How long after `earlier` this is; zero if it is not after it.
+    /// Returns the time elapsed since `earlier`, saturating at zero.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
-    /// `2026-11-21T08:00:00.0000000Z`: seven digits of a second, as IoT Hub prints. [`Self::NEVER`]
-    /// is `0001-01-01T00:00:00`, and a year past 9999 prints as the end of 9999.
+    /// Formats as `2026-11-21T08:00:00.0000000Z`: seven digits of a second, as IoT Hub prints. [`Self::NEVER`] is
+    /// `0001-01-01T00:00:00`, and a year past 9999 prints as the end of 9999.
     pub fn to_iso(self) -> String {
         if self.is_never() {
             return NEVER_TEXT.to_owned();
@@ -105,7 +104,7 @@ impl Timestamp {
     /// Reads `YYYY-MM-DDThh:mm:ss[.fraction][Z|±hh:mm]`. No zone means UTC (SDKs leave it out), digits
     /// past the millisecond are dropped, and year 1 is [`Self::NEVER`].
     ///
-    /// Refused: other moments before 1970, and text that is not a date.
+    /// Fails on malformed input and on any other time before 1970.
     pub fn parse_iso(text: &str) -> Result<Self, InvalidTimestamp> {
         let (date, rest) = text.split_at_checked(10).ok_or(InvalidTimestamp)?;
         let rest = rest.strip_prefix(['T', 't', ' ']).ok_or(InvalidTimestamp)?;
@@ -138,7 +137,7 @@ fn parse_clock(text: &str) -> Result<Time, InvalidTimestamp> {
     Time::from_hms(hour, minute, second).map_err(|_| InvalidTimestamp)
 }
 
-/// Exactly as many digit groups of exactly these widths.
+/// Parses exactly `N` digit groups of the given widths.
 fn numbers<const N: usize>(
     text: &str,
     separator: char,
@@ -160,7 +159,7 @@ fn numbers<const N: usize>(
     }
 }
 
-/// Milliseconds of an optional `.digits`, and the remaining text.
+/// Returns the milliseconds of an optional `.digits`, and the remaining text.
 fn parse_fraction(text: &str) -> Result<(u16, &str), InvalidTimestamp> {
     let Some(rest) = text.strip_prefix('.') else {
         return Ok((0, text));
@@ -195,7 +194,6 @@ fn parse_offset(text: &str) -> Result<UtcOffset, InvalidTimestamp> {
     UtcOffset::from_hms(sign * hours, sign * minutes, 0).map_err(|_| InvalidTimestamp)
 }
 
-/// As [`Timestamp::to_iso`].
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.to_iso())

@@ -1,4 +1,4 @@
-//! Twins: the document that a device and its back end keep together.
+//! Twins: state documents shared by a device and its back end.
 //!
 //! ```text
 //!  JSON ─► Object ─► Patch (checked, encoded) ─► command ─► TwinUpdate::apply ─► row
@@ -6,9 +6,9 @@
 //!                                     lookups, JSON ◄── TwinRef, ObjectRef ◄──────┘
 //! ```
 //!
-//! A twin has three sections: tags (the back end's own), desired (written by the back end) and
-//! reported (written by the device). The encoded form is what replicas store. It is made for reading a
-//! single path: whatever is not on the way is skipped by its length, nothing is decoded or allocated.
+//! A twin has three sections: tags (private to the back end), desired (written by the back end) and reported (written
+//! by the device). Replicas store the encoding below, which is optimized for path lookups: other values are skipped by
+//! their length, without decoding or allocating.
 //!
 //! Source: IoT Hub developer guide, "Understand and use device twins".
 //!

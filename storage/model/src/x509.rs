@@ -1,4 +1,4 @@
-//! X.509: parsing a device's certificate, and validating it against the hub's authorities.
+//! X.509: parsing a device's certificate, and validating it against the hub's CAs.
 //!
 //! ```text
 //!  chain from TLS ─► CertificateFacts ─► thumbprint known to the identity   (selfSigned)

@@ -1,4 +1,4 @@
-//! A partition's share of a backup: checking it as it passes, and writing it to a store.
+//! Streaming validation and restore of one partition's part of a backup.
 //!
 //! ```text
 //!  rows     the chunks of an export without events and indexes: the partition at one entry of its log
@@ -6,8 +6,8 @@
 //!  files    the bytes of the files that the rows name; the caller reads and stores these
 //! ```
 //!
-//! Retention goes on while events are read. When a page begins later than the one before it ended, everything older
-//! has been dropped at the hub, and is dropped from what is restored.
+//! Retention continues during a backup. A gap between pages means that the hub deleted all earlier events, so the
+//! restore drops them too.
 
 mod check;
 mod files;
@@ -36,7 +36,7 @@ pub struct PartitionBackup {
     rows: u64,
     has_all_rows: bool,
     row: PartitionRow,
-    /// The numbers of the events that have come in one run, and how many events these are.
+    /// The latest contiguous range of sequence numbers received; `events` counts the events in it.
     run: Range<SequenceNumber>,
     events: u64,
     files: BackupFiles,
@@ -55,7 +55,7 @@ pub struct BackupRow {
 pub struct BackupCounts {
     pub devices: u64,
     pub modules: u64,
-    /// Cloud-to-device messages that wait.
+    /// Queued cloud-to-device messages.
     pub messages: u64,
     pub dead_letters: u64,
     pub events: u64,
@@ -64,7 +64,6 @@ pub struct BackupCounts {
 // === impl PartitionBackup ===
 
 impl PartitionBackup {
-    /// Before its first chunk.
     pub fn new(partition: PartitionId) -> Self {
         Self {
             sequence: Sequence::default(),
@@ -77,10 +76,10 @@ impl PartitionBackup {
         }
     }
 
-    /// Checks the next chunk of rows, and gives them.
+    /// Validates the next chunk and returns its rows.
     ///
     /// # Errors
-    /// The chunk is damaged, out of order, or of another partition.
+    /// Fails if the chunk is corrupt, out of order, or of another partition.
     pub fn read_rows(&mut self, chunk: Bytes) -> Result<Vec<BackupRow>, PartitionError> {
         if self.has_all_rows {
             return Err(SnapshotError::AfterEnd.into());
@@ -107,10 +106,10 @@ impl PartitionBackup {
         Ok(rows)
     }
 
-    /// Checks the next page of events, and gives its rows.
+    /// Validates the next page of events and returns its rows.
     ///
     /// # Errors
-    /// The page is damaged, or has events that are not [missing](Self::missing_events).
+    /// Fails if the page is corrupt, or has events that are not [missing](Self::missing_events).
     pub fn read_events(&mut self, page: Bytes) -> Result<Vec<BackupRow>, PartitionError> {
         self.require_all_rows()?;
         let rows = BackupRow::split(page, &[EVENT])?;
@@ -140,29 +139,28 @@ impl PartitionBackup {
         }
     }
 
-    /// The events that the partition had at the moment of its rows, and that have not come.
+    /// Returns the range of events that existed when the rows were exported and have not been received.
     pub fn missing_events(&self) -> Range<SequenceNumber> {
         self.run.end..self.row.next
     }
 
-    /// The files whose bytes belong to the rows.
+    /// Returns the files whose bytes belong to the rows.
     pub fn files(&self) -> &BackupFiles {
         &self.files
     }
 
-    /// As [`PartitionBackup::files`], to note those that have come.
     pub fn files_mut(&mut self) -> &mut BackupFiles {
         &mut self.files
     }
 
-    /// About how many bytes of events the partition had.
+    /// Returns the approximate size of the partition's events.
     pub fn event_bytes(&self) -> u64 {
         self.row
             .appended_bytes
             .saturating_sub(self.row.trimmed_bytes)
     }
 
-    /// Adds what a restore would bring back if nothing more came.
+    /// Adds to `counts` the items that could be restored from the data received so far.
     pub fn count(&self, counts: &mut BackupCounts) {
         counts.devices += self.row.devices;
         counts.modules += self.row.modules;
@@ -173,8 +171,8 @@ impl PartitionBackup {
         }
     }
 
-    /// Lets the stream of a group to which all rows were [written](BackupRow::write_all) begin with the events that
-    /// are there, and drops the files whose bytes have not come. The group can be opened after a [fork](crate::fork).
+    /// Completes a restore after all rows are [written](BackupRow::write_all): trims the stream to the events received,
+    /// and drops files whose content is missing. The group can be opened after a [fork](crate::fork).
     ///
     /// # Errors
     /// Rows are missing; a database error.
@@ -210,7 +208,7 @@ impl PartitionBackup {
 // === impl BackupRow ===
 
 impl BackupRow {
-    /// The bytes of its key and value.
+    /// Returns the size of the key and value.
     pub fn size(&self) -> usize {
         self.tail.len() + self.value.len()
     }
@@ -230,7 +228,7 @@ impl BackupRow {
     /// Writes rows to a group that is not open.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn write_all(
         rows: &[Self],
         store: &StateStore,
@@ -245,7 +243,7 @@ impl BackupRow {
         Ok(store.write(batch)?)
     }
 
-    /// Whether it holds the record, the twin or the login of this device, or of one of its modules.
+    /// Returns whether it holds the record, the twin or the login of this device, or of one of its modules.
     pub fn describes(&self, device: &DeviceId) -> bool {
         if let Some(key) = self.login_key() {
             return key == device.as_str().as_bytes();
@@ -254,20 +252,20 @@ impl BackupRow {
             && table::identity::device_part(&self.tail) == table::identity::device_key(device)
     }
 
-    /// The record, if it is the row of an identity.
+    /// Returns the record, if it is the row of an identity.
     ///
     /// # Errors
-    /// The row is damaged.
+    /// Fails if the row is corrupt.
     pub fn identity(&self) -> Result<Option<IdentityRecord>, PartitionError> {
         (self.table == IDENTITY)
             .then(|| table::identity::decode(&self.value))
             .transpose()
     }
 
-    /// The twin and whose it is, if it is the row of one.
+    /// Returns the identity and its twin, if this is a twin row.
     ///
     /// # Errors
-    /// The row is damaged.
+    /// Fails if the row is corrupt.
     pub fn twin(&self) -> Result<Option<(Identity, Twin)>, PartitionError> {
         if self.table != TWIN {
             return Ok(None);
@@ -279,10 +277,10 @@ impl BackupRow {
         Ok(Some((table::identity::parse_key(&self.tail)?, twin)))
     }
 
-    /// The login for plain MQTT and whose it is, if it is the row of one.
+    /// Returns the device and its plain MQTT login, if this is a login row.
     ///
     /// # Errors
-    /// The row is damaged.
+    /// Fails if the row is corrupt.
     pub fn login(&self) -> Result<Option<(DeviceId, Login)>, PartitionError> {
         let Some(device) = self.login_key() else {
             return Ok(None);
@@ -297,10 +295,10 @@ impl BackupRow {
         key.filter(|_| self.table == PARTITION)
     }
 
-    /// Decodes everything in it, as the hub will.
+    /// Checks that the row decodes fully.
     ///
     /// # Errors
-    /// The row is damaged.
+    /// Fails if the row is corrupt.
     pub fn check(&self) -> Result<(), PartitionError> {
         check::row(self.table, &self.tail, &self.value)?;
         self.identity()?;

@@ -1,7 +1,6 @@
 //! Tells a leader which identities have changed, so that it evaluates conditions for these alone.
 //!
-//! Nothing of it is stored. A follower of the feed begins with a pass over all rows, and makes another one when it has
-//! fallen too far behind.
+//! The feed is not persisted. A consumer starts with a full scan, and rescans if it falls too far behind.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -9,13 +8,13 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use roost_model::Identity;
 
-/// A feed that has more identities waiting gives them up, and says so.
+/// With more pending identities than this, a feed drops them all and reports an overflow.
 const MAX_WAITING: usize = 65_536;
 
 /// What has changed about an identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// Its twin or its record; a new identity, too.
+    /// It was created, or its twin or record changed.
     Document,
     /// It has connected or subscribed.
     Session,
@@ -37,15 +36,15 @@ struct Waiting {
 pub(crate) struct ChangeFeeds(Mutex<Vec<Weak<Mutex<Waiting>>>>);
 
 impl ChangeFeed {
-    /// Takes up to `most` identities. Their changes can be read.
-    pub fn take(&self, most: usize) -> Vec<Identity> {
+    /// Removes and returns up to `limit` identities, whose changes are already visible to readers.
+    pub fn take(&self, limit: usize) -> Vec<Identity> {
         let mut waiting = self.0.lock();
         std::iter::from_fn(|| waiting.identities.pop_first())
-            .take(most)
+            .take(limit)
             .collect()
     }
 
-    /// Whether changes were dropped since the last call.
+    /// Returns whether changes were dropped since the last call.
     pub fn take_overflow(&self) -> bool {
         std::mem::take(&mut self.0.lock().has_overflowed)
     }
@@ -61,7 +60,7 @@ impl ChangeFeeds {
         ChangeFeed(waiting)
     }
 
-    /// Call it after the changes are written.
+    /// Notifies the open feeds. Must be called after the changes are written.
     pub(crate) fn publish(&self, changes: &[(Identity, Change)]) {
         if changes.is_empty() {
             return;

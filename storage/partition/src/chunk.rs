@@ -32,7 +32,7 @@ pub(crate) enum Content {
     End { rows: u64, digest: u64 },
 }
 
-/// Numbers chunks and sums them up, on both sides of a stream.
+/// Chunk numbering and running checksum, used by both sender and receiver.
 #[derive(Debug, Default)]
 pub(crate) struct Sequence {
     next: u32,
@@ -40,12 +40,12 @@ pub(crate) struct Sequence {
 }
 
 impl Sequence {
-    /// A chunk of rows.
+    /// Encodes a chunk of rows.
     pub(crate) fn rows(&mut self, content: &[u8]) -> Bytes {
         self.seal(ROWS, content)
     }
 
-    /// The last chunk.
+    /// Encodes the last chunk.
     pub(crate) fn end(&mut self, rows: u64) -> Bytes {
         let mut content = [0; 16];
         content[..8].copy_from_slice(&rows.to_le_bytes());
@@ -58,7 +58,7 @@ impl Sequence {
         chunk.put_u8(VERSION);
         chunk.put_u8(kind);
         chunk.put_u32_le(self.next);
-        // Content ends a little past `Export`'s chunk size, plus at most one row.
+        // Fits in a `u32`: content exceeds `Export`'s chunk size by at most one row.
         chunk.put_u32_le(content.len() as u32);
         chunk.put_slice(content);
         let checksum = Digest::of(&chunk);
@@ -67,7 +67,7 @@ impl Sequence {
         chunk.freeze()
     }
 
-    /// Checks the chunk that comes next.
+    /// Validates and decodes the next chunk.
     pub(crate) fn open(&mut self, mut chunk: Bytes) -> Result<Content, SnapshotError> {
         let whole = chunk
             .len()
@@ -120,7 +120,7 @@ impl Sequence {
 /// Appends a row to a chunk's content.
 pub(crate) fn put_row(out: &mut BytesMut, table: usize, tail: &[u8], value: &[u8]) {
     out.reserve(ROW_HEADER + tail.len() + value.len());
-    // Tables are counted on one hand; no row comes near 4 GiB.
+    // The casts are safe: there are few tables, and no row approaches 4 GiB.
     out.put_u8(table as u8);
     out.put_u32_le(tail.len() as u32);
     out.put_u32_le(value.len() as u32);
@@ -128,7 +128,7 @@ pub(crate) fn put_row(out: &mut BytesMut, table: usize, tail: &[u8], value: &[u8
     out.put_slice(value);
 }
 
-/// Takes the first row off a chunk's content; `None` when it is used up.
+/// Splits the first row off `content`. Returns `None` if it is empty.
 pub(crate) fn take_row(content: &mut Bytes) -> Result<Option<(u8, Bytes, Bytes)>, SnapshotError> {
     if content.is_empty() {
         return Ok(None);

@@ -16,7 +16,7 @@ use crate::op::{
 /// One entry's commands, and the moment at which the leader proposed them.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct Envelope {
-    /// The only clock that applying knows.
+    /// The only source of time during apply.
     pub at: Timestamp,
     /// Applied in this order, all in one write.
     pub commands: Vec<Command>,
@@ -39,13 +39,13 @@ pub enum Command {
     Detach(Detach),
     /// Stores device events.
     AppendEvents(AppendEvents),
-    /// Remembers how far a consumer group has read.
+    /// Stores a consumer group's checkpoint.
     SetCheckpoint(SetCheckpoint),
-    /// Forgets it.
+    /// Deletes a consumer group's checkpoint.
     DeleteCheckpoint(DeleteCheckpoint),
-    /// Gives up the oldest events.
+    /// Deletes the oldest events.
     TrimEvents(TrimEvents),
-    /// Notes a device's subscriptions.
+    /// Records a device's subscriptions.
     Subscribe(Subscribe),
     /// Changes a twin's tags and desired properties.
     UpdateTwin(Box<UpdateTwin>),
@@ -57,19 +57,19 @@ pub enum Command {
     RegenerateKeys(Box<RegenerateKeys>),
     /// Adds an identity, or replaces its writable fields.
     PutIdentity(Box<PutIdentity>),
-    /// Takes more twins into an index.
+    /// Adds the next batch of twins to an index.
     BuildIndex(Box<BuildIndex>),
-    /// Lets a session rest on a newer credential.
+    /// Replaces a session's credential with a newer one.
     Renew(Box<Renew>),
-    /// Remembers how far an endpoint of the hub's routes has come.
+    /// Stores a route worker's progress.
     SaveLane(Box<SaveLane>),
-    /// Forgets it.
+    /// Deletes a route worker's progress and dead letters.
     DeleteLane(DeleteLane),
     /// Adds and removes dead letters of an endpoint.
     SaveLaneDeadLetters(Box<SaveLaneDeadLetters>),
     /// Changes uploads, files or their notifications.
     FileCommand(Box<FileCommand>),
-    /// Stores the event that a device stream has begun or ended.
+    /// Emits an event for a device stream that opened or closed.
     AnnounceStream(Box<AnnounceStream>),
     /// Changes jobs, their targets, or the twins that configurations match.
     JobCommand(Box<JobCommand>),
@@ -85,33 +85,33 @@ impl Envelope {
     /// The newest layout.
     pub const VERSION: u8 = Level::NEWEST.0;
 
-    /// The bytes to propose in a cluster of the first level.
+    /// Encodes the envelope at [`Level::FIRST`].
     pub fn encode(&self) -> Bytes {
         self.encode_at(Level::FIRST)
     }
 
-    /// The bytes to propose in a cluster of this level, which is their version: all replicas apply them by the
-    /// rules of that level, whatever release they run.
+    /// Encodes the envelope with `level` as its version. All replicas apply it by that level's rules, whatever release
+    /// they run.
     pub fn encode_at(&self, level: Level) -> Bytes {
         codec::encode(level.0, self).into()
     }
 
-    /// Reads proposed bytes.
+    /// Decodes a log entry.
     ///
     /// # Errors
-    /// Bytes of a newer version, cut off, or with others behind them.
+    /// Fails on a newer version, truncation or trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         Self::decode_up_to(Level::NEWEST, bytes)
     }
 
-    /// As [`Envelope::decode`], as a release reads it that knows no level above `newest`.
+    /// Like [`Envelope::decode`], but refuses levels above `newest`, as an older release would.
     pub(crate) fn decode_up_to(newest: Level, bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode(newest.0, bytes).map(|(_, envelope)| envelope)
     }
 }
 
 impl Command {
-    /// The level since which nodes can apply it. The proposer refuses it in a cluster below that.
+    /// Returns the minimum cluster level for this command, which the proposer enforces.
     pub fn level(&self) -> Level {
         match self {
             Self::CreateIdentity(_)
@@ -152,7 +152,7 @@ impl Command {
         }
     }
 
-    /// About how many bytes it takes in an entry: an entry that has enough of them takes no more.
+    /// Returns the approximate encoded size, used to cap the size of a log entry.
     pub fn size_hint(&self) -> usize {
         /// Ids, keys and counters.
         const SMALL: usize = 256;

@@ -32,7 +32,7 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
 use crate::transaction::Transaction;
 
-/// The state of one apply: every operation of it sees what those before it did.
+/// The state of one apply call. Each operation sees the writes of earlier ones.
 #[derive(Debug)]
 pub(crate) struct Context<'a> {
     /// The envelope's time.
@@ -49,8 +49,7 @@ pub(crate) struct Context<'a> {
     /// For the open change feeds.
     pub(crate) changes: Vec<(Identity, Change)>,
     cadence: Cadence,
-    /// First events of the batches, and marks, that this apply writes: the store does not show
-    /// them yet. Ascending.
+    /// Base sequence numbers of the batches, and the marks, that this apply has not yet written. Ascending.
     new_batches: Vec<SequenceNumber>,
     new_marks: Vec<Mark>,
     /// Records that wait for [`Context::store_announcements`].
@@ -61,9 +60,9 @@ pub(crate) struct Context<'a> {
 /// The reason why an operation did not complete.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// Refused, by every replica alike. The operation changed nothing.
+    /// Rejected deterministically, without side effects.
     Rejected(Rejection),
-    /// This replica cannot go on.
+    /// A fatal error for this replica.
     Failed(PartitionError),
 }
 
@@ -93,7 +92,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Notes that conditions on an identity's twin may have another result now.
+    /// Records a twin or identity change for the change feeds.
     pub(crate) fn note_change(&mut self, identity: &Identity) {
         self.changes.push((identity.clone(), Change::Document));
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::desired_change::DesiredChange;
 
-/// Changes that are kept for one partition, and their bytes, about.
+/// Per-partition limits on the number and approximate size of buffered changes.
 const MAX_CHANGES: usize = 16_384;
 const MAX_BYTES: usize = 2 << 20;
 /// Approximate bytes that a change takes beside its patch.
@@ -29,7 +29,7 @@ pub(crate) struct BufferedChange {
 #[derive(Debug, Default)]
 pub(crate) struct DesiredChangeBuffer {
     by_key: HashMap<Arc<[u8]>, VecDeque<Step>>,
-    /// All steps, the oldest first. Some may be gone already.
+    /// The eviction order, oldest first. May refer to steps that were already removed.
     order: VecDeque<(u64, Arc<[u8]>)>,
     next: u64,
     bytes: usize,
@@ -80,8 +80,7 @@ impl DesiredChangeBuffer {
         }
     }
 
-    /// The changes that lead from `version` to the newest one, in order. None when that is not known
-    /// any more.
+    /// Returns the changes after `version` in order, or `None` if they are not buffered.
     pub(crate) fn behind(&self, key: &[u8], version: u64) -> Option<Vec<DesiredChange>> {
         let steps = self.by_key.get(key)?;
         let first = steps.iter().position(|step| step.from == version)?;
@@ -127,9 +126,9 @@ mod tests {
     }
 
     #[test]
-    fn the_way_leads_on_from_every_version_that_was_told() {
+    fn changes_can_be_replayed_from_every_buffered_version() {
         let mut desired_changes = DesiredChangeBuffer::default();
-        // A restored section may go further than by one.
+        // A restore may advance the version by more than one.
         for (from, to) in [(1, 2), (2, 7), (7, 8)] {
             push(&mut desired_changes, "a", from, to);
             push(&mut desired_changes, "b", 5, 6);
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_with_a_gap_is_no_way() {
+    fn a_version_gap_discards_earlier_changes() {
         let mut desired_changes = DesiredChangeBuffer::default();
         push(&mut desired_changes, "a", 1, 2);
         push(&mut desired_changes, "a", 4, 5);
@@ -152,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_and_the_size_stays_what_it_is() {
+    fn the_oldest_changes_are_evicted_to_bound_the_size() {
         let mut desired_changes = DesiredChangeBuffer::default();
         for version in 1..50_000 {
             push(&mut desired_changes, "a", version, version + 1);

@@ -1,4 +1,4 @@
-//! XXH64: a fast checksum against damage, not against intent.
+//! XXH64, a fast non-cryptographic checksum.
 //!
 //! Source: the XXH64 algorithm of the xxHash specification, version 0.1.1.
 
@@ -9,7 +9,7 @@ const PRIME_4: u64 = 0x85EB_CA77_C2B2_AE63;
 const PRIME_5: u64 = 0x27D4_EB2F_1656_67C5;
 const STRIPE: usize = 32;
 
-/// A running checksum of bytes; how they are cut into updates makes no difference.
+/// A streaming checksum, independent of how the input is split.
 #[derive(Debug, Clone)]
 pub(crate) struct Digest {
     lanes: [u64; 4],
@@ -36,7 +36,7 @@ impl Default for Digest {
 }
 
 impl Digest {
-    /// The checksum of one piece.
+    /// Returns the checksum of one piece.
     pub(crate) fn of(bytes: &[u8]) -> u64 {
         let mut digest = Self::default();
         digest.update(bytes);

@@ -1,23 +1,20 @@
-//! Why a replica cannot go on.
+//! Fatal replica errors.
 
 use roost_engine::EngineError;
 use roost_model::{BatchError, CodecError, RecordError, SequenceNumber};
 
 use crate::position::Position;
 
-/// Trouble below or beside the replicated behaviour. A replica whose `apply` failed has stopped:
-/// it is opened anew from disk, or rebuilt from the others.
+/// A local failure, as opposed to a replicated rejection. A replica whose `apply` fails stops, and must be reopened
+/// from disk or rebuilt from its peers.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum PartitionError {
-    /// The database failed.
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// An entry of the log cannot be read.
     #[error("entry {position} cannot be read: {error}")]
     Command {
-        /// Which entry.
         position: Position,
-        /// The cause.
         error: CodecError,
     },
     /// The records of an append are not what the command says.
@@ -28,28 +25,18 @@ pub enum PartitionError {
     Gap {
         /// The last applied entry.
         applied: Option<Position>,
-        /// The entry that came.
+        /// The entry received.
         found: Position,
     },
     /// A stored row cannot be read.
     #[error("a row of table {table} is damaged: {error}")]
-    Row {
-        /// The table's name.
-        table: &'static str,
-        /// The cause.
-        error: String,
-    },
+    Row { table: &'static str, error: String },
     /// A retained event is missing from the store.
     #[error("the event at {0} is missing")]
     EventMissing(SequenceNumber),
     /// The data belongs to another partition.
     #[error("the data belongs to partition {found}, not to {expected}")]
-    OtherPartition {
-        /// The partition that was asked for.
-        expected: u16,
-        /// The partition that the data names.
-        found: u16,
-    },
+    OtherPartition { expected: u16, found: u16 },
     /// An earlier apply failed half way.
     #[error("the replica has stopped after an earlier error")]
     Stopped,
@@ -61,7 +48,7 @@ pub enum PartitionError {
 /// An error in a snapshot stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// A chunk is shorter than it says.
+    /// A chunk's length differs from its header.
     #[error("a chunk is cut off")]
     Truncated,
     /// A layout that this version does not know.
@@ -70,30 +57,23 @@ pub enum SnapshotError {
     /// A chunk whose checksum differs.
     #[error("a chunk is damaged")]
     Damaged,
-    /// A chunk is missing, doubled or out of order.
-    #[error("chunk {found} came where {expected} was due")]
-    OutOfOrder {
-        /// The number of the chunk that was due.
-        expected: u32,
-        /// The number of the chunk that came.
-        found: u32,
-    },
-    /// Bytes inside a chunk make no sense.
+    /// A chunk is missing, duplicated or out of order.
+    #[error("expected chunk {expected}, received {found}")]
+    OutOfOrder { expected: u32, found: u32 },
+    /// A chunk's content cannot be parsed.
     #[error("a chunk is malformed")]
     Malformed,
-    /// Rows are not in ascending order.
     #[error("rows are out of order")]
     Unsorted,
-    /// The last chunk counts otherwise.
-    #[error("the stream holds other rows than its end says")]
+    /// The rows received do not match the final chunk.
+    #[error("the rows do not match the final chunk")]
     CountMismatch,
     /// The stream ended before its last chunk.
     #[error("the stream is incomplete")]
     Incomplete,
-    /// More came after the last chunk.
+    /// Data follows the final chunk.
     #[error("the stream goes on after its end")]
     AfterEnd,
-    /// The snapshot is older than the replica's state.
     #[error("the snapshot is older than the replica")]
     Stale,
 }

@@ -1,4 +1,4 @@
-//! Reading a whole partition out, for another replica.
+//! Exports a partition snapshot for another replica.
 
 use std::sync::Arc;
 
@@ -28,10 +28,10 @@ pub struct Export {
     _guard: ExportGuard,
 }
 
-/// Where the stream goes on.
+/// The position at which the export resumes.
 #[derive(Debug)]
 enum Place {
-    /// In the n-th table, from a tail on.
+    /// At tail `from` of the table with index `table`.
     Rows {
         table: usize,
         from: Vec<u8>,
@@ -63,15 +63,15 @@ impl Export {
         })
     }
 
-    /// The position and membership that the view stands for.
+    /// Returns the snapshot's log position and membership.
     pub fn applied(&self) -> &Applied {
         self.view.applied()
     }
 
-    /// The next chunk, about 256 KiB; `None` after the last. Reads the disk.
+    /// Returns the next chunk, about 256 KiB; `None` after the last. Reads the disk.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, PartitionError> {
         let mut content = BytesMut::new();
         while content.len() < CHUNK_BYTES {

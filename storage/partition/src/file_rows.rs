@@ -44,7 +44,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         self.get(&Kind::Notification.numbered(number))
     }
 
-    /// The oldest notifications, with their numbers.
+    /// Returns the oldest notifications, with their numbers.
     pub(crate) fn notifications(
         &self,
     ) -> impl Iterator<Item = Result<(u64, FileNotification), PartitionError>> + use<'_, 't, 'a>
@@ -57,7 +57,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         })
     }
 
-    /// The ids of a device's unfinished uploads.
+    /// Returns the ids of a device's unfinished uploads.
     pub(crate) fn uploads_of(&self, uploader: &Uploader) -> Result<Vec<UploadId>, PartitionError> {
         let from = file::device_tail(uploader);
         let rows = self.tx.rows(PARTITION, &from, &file::past_ids(&from));
@@ -76,7 +76,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         self.index_upload(upload, false);
     }
 
-    /// Adds or replaces a file. Whether its upload is finished must be stored before.
+    /// Adds or replaces a file. Store its upload first: indexing depends on whether that is finished.
     pub(crate) fn put_file(&mut self, stored: &StoredFile) -> Result<(), PartitionError> {
         if let Some(before) = self.file(&stored.name)? {
             self.index_file(&before, false)?;
@@ -104,7 +104,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         self.tx.put(PARTITION, &tail, file::encode(notification));
     }
 
-    /// Removes a notification that is there.
+    /// Removes a notification, which must exist.
     pub(crate) fn remove_notification(&mut self, number: u64) -> Result<(), PartitionError> {
         self.tx
             .delete(PARTITION, &Kind::Notification.numbered(number));
@@ -187,7 +187,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
     }
 }
 
-/// Saturates, because the counters of a backup may not fit its rows.
+/// Adds or subtracts `by`. Saturates, because a restored backup's counters may not match its rows.
 fn count(counter: &mut u64, by: u64, is_added: bool) {
     *counter = match is_added {
         true => counter.saturating_add(by),

@@ -22,14 +22,13 @@ impl Flusher {
         Self { store, shared }
     }
 
-    /// Makes everything applied so far durable, in all tables; gives the last entry that is certain
-    /// to survive a crash, up to which the log may be purged.
+    /// Makes all applied entries durable and returns the last one, up to which the log may be purged.
     ///
-    /// Then compacts trimmed events if there are many. Their rows are deleted, but files go only when
-    /// compactions come by, which on a quiet hub is never.
+    /// Also compacts trimmed events if there are many: only compaction frees their files, and an idle hub never
+    /// triggers one.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn flush(&self) -> Result<Option<Position>, PartitionError> {
         let before = self.shared.published();
         self.store.flush()?;

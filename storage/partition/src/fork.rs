@@ -1,7 +1,7 @@
-//! A copy of a partition that goes on in a new cluster, after a restore or a rescue.
+//! Forks a partition's history, so that it can continue in a new cluster after a restore or rescue.
 //!
-//! The old cluster may have gone further than the copy, and clients remember its answers. So every counter
-//! that they compare jumps ahead:
+//! The old cluster may have advanced past this copy, and clients remember its responses. Every counter that they
+//! compare therefore jumps ahead:
 //!
 //! | counter | without the jump |
 //! |---|---|
@@ -10,8 +10,8 @@
 //! | versions of twins | a device would ignore desired properties whose version it has seen |
 //! | connection epochs | readers of connection events would take new ones for outdated |
 //!
-//! A copy knows nothing of forks that came after it, such as a rescue after a backup. Only time orders them, so a
-//! counter jumps at least to a floor that rises with the clock, faster than the counter does in use.
+//! A copy cannot know about later forks, such as a rescue after the backup. Only time orders them, so each counter
+//! jumps at least to a time-based floor that grows faster than normal use.
 
 use std::time::Duration;
 
@@ -33,13 +33,13 @@ use crate::table::{
 
 /// When all floors were zero: 2025-01-01.
 const ORIGIN: Timestamp = Timestamp::from_secs(1_735_689_600);
-/// For how long floors rise: 63 years. Whatever a clock says, those of twins fit the signed 32 bits of SDKs, and the
-/// others the 53 bits of JavaScript.
+/// Floors stop rising after 63 years, so that twin versions fit the SDKs' signed 32 bits and other counters fit
+/// JavaScript's 53 bits, whatever the clock says.
 const HORIZON: Duration = Duration::from_secs(2_000_000_000);
 
-/// Of event numbers, entity tags and epochs.
+/// The floor's growth rate for sequence numbers, entity tags and epochs.
 const FLOOR_PER_MILLISECOND: u64 = 100;
-/// For a counter that has reached its floor, as when the clock is behind.
+/// Added to a counter that has already reached its floor, for example because the clock is behind.
 const JUMP: u64 = u32::MAX as u64;
 /// A twin can outrun its floor of one a second, so its versions jump at least this far.
 const TWIN_JUMP: u64 = 1_000_000;
@@ -48,8 +48,8 @@ fn floor(at: Timestamp) -> u64 {
     at.since(ORIGIN).min(HORIZON).as_millis() as u64 * FLOOR_PER_MILLISECOND
 }
 
-/// Never above the floor unless it must be: two forks of one copy would else land on the same number, and a hub that is
-/// created afterwards below it.
+/// Raises a counter to its floor, or by `JUMP` if it is already there. Always jumping would give two forks of one copy
+/// the same number, above that of a hub created later.
 fn raise(counter: u64, at: Timestamp) -> u64 {
     match floor(at) {
         floor if counter < floor => floor,
@@ -62,13 +62,13 @@ fn raise_twin_version(version: u64, at: Timestamp) -> u64 {
     version.saturating_add(TWIN_JUMP).max(floor)
 }
 
-/// Makes the stored copy of a group that is not open the beginning of a new history: its counters jump, its sessions
-/// end `at` without their wills, and `members` is its membership. Gives the position at which it then stands.
+/// Starts a new history from a closed group's stored data: raises its counters, ends its sessions without wills and
+/// sets its membership to `members`. Returns the new log position.
 ///
-/// It takes many writes: a store that it fails on must be thrown away.
+/// Not atomic: discard the store if this fails.
 ///
 /// # Errors
-/// A database error, damaged rows.
+/// Fails on a database error or corrupt rows.
 pub fn fork(
     store: &StateStore,
     group: GroupId,
@@ -79,17 +79,17 @@ pub fn fork(
     fork_in_term(store, group, id, members, at, 0)
 }
 
-/// As [`fork`], with a position of at least this term.
+/// Like [`fork`], with a position of at least this term.
 ///
 /// # Errors
-/// As [`fork`].
+/// Same as [`fork`].
 pub fn fork_in_term(
     store: &StateStore,
     group: GroupId,
     id: PartitionId,
     members: Bytes,
     at: Timestamp,
-    least_term: u64,
+    min_term: u64,
 ) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
     let clients = end_sessions(&rows, at)?;
@@ -106,7 +106,7 @@ pub fn fork_in_term(
     }
     let position = Position {
         index: row.position.map_or(0, |last| last.index) + 1,
-        term: least_term.max(row.position.map_or(0, |last| last.term) + 1),
+        term: min_term.max(row.position.map_or(0, |last| last.term) + 1),
     };
     row.position = Some(position);
     let prefix = rows.prefix;
@@ -119,17 +119,17 @@ pub fn fork_in_term(
     Ok(position)
 }
 
-/// The number of the first event in each partition of a hub that is created at this time. A former hub of the same
-/// name has stayed below it, so no receiver takes the new events for repeats.
+/// Returns the first sequence number for a hub created at `at`. It exceeds those of any earlier hub with the same name,
+/// so receivers do not mistake new events for duplicates.
 pub fn first_event_at(at: Timestamp) -> SequenceNumber {
     SequenceNumber(floor(at))
 }
 
-/// Lets the stream of a replica that has no rows yet begin at `first`. The group must not be open. All replicas of a
-/// partition must be given the same number before their first entry.
+/// Starts an empty replica's stream at `first`. The group must be closed, and all replicas must be given the same
+/// number before their first entry.
 ///
 /// # Errors
-/// A database error.
+/// Fails on a database error.
 pub fn begin_stream_at(
     store: &StateStore,
     group: GroupId,
@@ -150,12 +150,12 @@ pub fn begin_stream_at(
     Ok(store.write(batch)?)
 }
 
-/// The bytes of a twin after a [`fork`] at that time.
+/// Returns the bytes of a twin after a [`fork`] at that time.
 pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
     twin.with_versions_raised(|version| raise_twin_version(version, at))
 }
 
-/// Returns the number of modules of plain MQTT clients, which are deleted with their sessions.
+/// Ends all sessions. Returns the number of plain MQTT client modules deleted with them.
 fn end_sessions(rows: &Rows, at: Timestamp) -> Result<u64, PartitionError> {
     let mut clients = 0;
     for session in rows.scan_from(SESSION, &[]) {
@@ -181,7 +181,7 @@ fn end_sessions(rows: &Rows, at: Timestamp) -> Result<u64, PartitionError> {
     Ok(clients)
 }
 
-/// Also of twins that have no row: the old cluster may have changed them.
+/// Raises the versions of all twins, including those without a row, which the old cluster may have written.
 fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
     for identity in rows.scan_from(IDENTITY, &[]) {
         let (tail, _) = identity?;
@@ -194,8 +194,8 @@ fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError>
     Ok(())
 }
 
-/// The old cluster may have gone on with a job, and a copy may be a trial: nothing starts until somebody resumes it.
-/// Import and export jobs fail. Shares follow the next directive, whatever its revision.
+/// Pauses all jobs, because the old cluster may have advanced them and the restore may be only a test. Fails import and
+/// export jobs, and resets shares to accept a directive of any revision.
 fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), PartitionError> {
     // The copy of the hub's settings may be older than that of the partition.
     batch.delete(PARTITION, &rows.prefix.key(&job::Kind::Revision.tail(&[])));
@@ -205,7 +205,7 @@ fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), Parti
     for row in scan(job::Kind::Job) {
         let (tail, value) = row?;
         let mut one: Job = job::decode(&value)?;
-        // A job that is ending cannot be paused, and goes on ending.
+        // Fails only for a job that is already ending or has ended.
         let _ = one.pause("the hub was restored or rescued");
         one.revision = raise(one.revision, at);
         put(&tail, job::encode(&one));
@@ -232,7 +232,7 @@ fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), Parti
     Ok(())
 }
 
-/// Lanes with nothing left to read jump to `next`, so that skipped numbers count neither as waiting nor as lost.
+/// Advances caught-up route workers to `next`, so that skipped numbers count as neither pending nor lost.
 fn carry_lanes_over(
     rows: &Rows,
     row: &PartitionRow,
@@ -256,8 +256,8 @@ fn carry_lanes_over(
     Ok(())
 }
 
-/// Fills the stream up to `next` with gaps, each as long as a batch can be. They have the date of the last event, so
-/// that retention drops them with it.
+/// Fills the stream up to `next` with maximum-length gap batches. They carry the last event's time, so that retention
+/// drops them with it.
 fn skip_event_numbers(
     rows: &Rows,
     row: &mut PartitionRow,

@@ -3,7 +3,7 @@
 use roost_model::history::{Connection, ConnectionEnd};
 use roost_model::{ConnectionEpoch, IdentityRecord};
 
-/// Completes the connections of the identity itself that have ended. `attached` is its session, if it has one.
+/// Fills in the end of the identity's own closed connections from `record`. `attached` is its current session.
 pub(crate) fn complete(
     history: &mut [Connection],
     record: &IdentityRecord,

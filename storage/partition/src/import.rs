@@ -1,4 +1,4 @@
-//! Taking in another replica's export, beside the live data.
+//! Stages another replica's snapshot alongside the live data.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::prefix::Prefix;
 use crate::table::{OF_A_PARTITION, PARTITION, membership};
 
-/// Makes the directories of imports that run side by side distinct.
+/// Gives concurrent imports distinct directories.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
 /// The receiving end of an [`Export`](crate::Export). Writes files; the partition takes them over in
@@ -43,11 +43,11 @@ pub(crate) struct Staged {
     pub(crate) copy: u32,
     pub(crate) applied: Applied,
     pub(crate) files: Files,
-    /// Removed when the files are in.
+    /// Keeps the staging directory until the files are ingested.
     _directory: Directory,
 }
 
-/// A directory that goes with its owner.
+/// A directory that is removed on drop.
 #[derive(Debug)]
 struct Directory(PathBuf);
 
@@ -78,10 +78,10 @@ impl Import {
         })
     }
 
-    /// Takes the next chunk, in the order in which the export gave them.
+    /// Adds the next chunk, in export order.
     ///
     /// # Errors
-    /// [`PartitionError::Snapshot`] for a chunk that is damaged, cut off or out of order,
+    /// [`PartitionError::Snapshot`] for a chunk that is corrupt, cut off or out of order,
     /// [`PartitionError::OtherPartition`], a file error. The import is useless then.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), PartitionError> {
         if self.complete {
@@ -102,7 +102,7 @@ impl Import {
         }
     }
 
-    /// Checks that the stream came whole, and closes the files. Calling it again changes nothing.
+    /// Checks that the stream is complete and closes the files. Idempotent.
     ///
     /// # Errors
     /// [`SnapshotError::Incomplete`], a file error.
@@ -116,7 +116,7 @@ impl Import {
         Ok(())
     }
 
-    /// The position and membership in the received rows; complete after [`Import::finish`].
+    /// Returns the position and membership in the received rows; complete after [`Import::finish`].
     pub fn applied(&self) -> &Applied {
         &self.applied
     }
@@ -161,7 +161,7 @@ impl Drop for Directory {
         if let Err(error) = std::fs::remove_dir_all(&self.0)
             && error.kind() != std::io::ErrorKind::NotFound
         {
-            tracing::warn!(directory = %self.0.display(), %error, "a staging directory stays behind");
+            tracing::warn!(directory = %self.0.display(), %error, "failed to remove a staging directory");
         }
     }
 }

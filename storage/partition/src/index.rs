@@ -1,8 +1,8 @@
 //! Indexes over twins: which identities may have a value at a path.
 //!
-//! Queries decide which paths are worth one. An index is built in steps through the log and kept up with
-//! every twin that is written, so all replicas hold the same. Its rows name candidates only, by a digest of
-//! the value: a query checks each candidate's twin.
+//! Paths are indexed on demand from queries. An index is built incrementally through the log and updated on every twin
+//! write, so it is identical on all replicas. Rows store only a digest of the value, so a query must check each
+//! candidate's twin.
 //!
 //! ```text
 //! tail  0                                                            Catalog

@@ -12,7 +12,7 @@ use crate::error::PartitionError;
 use crate::position::{Payload, Position};
 use crate::read_view::ReadView;
 
-/// Waiters for a read view at one log index. `apply` splits its batch behind that entry.
+/// Waiters for a read view at one log index. `apply` splits its batch after that entry.
 #[derive(Debug, Default)]
 pub(crate) struct IndexWaiters {
     waiting: Mutex<Vec<Waiter>>,
@@ -34,7 +34,7 @@ pub(crate) struct AwaitedView {
 }
 
 impl AwaitedView {
-    /// The view, if its entry has been applied.
+    /// Returns the view, if its entry has been applied.
     pub(crate) fn take(self) -> Option<ReadView> {
         self.view.try_recv().ok()
     }
@@ -77,7 +77,7 @@ impl IndexWaiters {
         }))
     }
 
-    /// The number of entries to apply first, if an awaited entry has others behind it.
+    /// Returns where to split `entries` so that the first awaited one ends a write, unless it is already last.
     pub(crate) fn split_point(&self, entries: &[(Position, Payload)]) -> Option<usize> {
         let waiting = self.waiting.lock();
         let awaited = |at: &Position| waiting.iter().any(|waiter| waiter.index == at.index);

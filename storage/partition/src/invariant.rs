@@ -11,20 +11,19 @@ mod twins;
 use crate::error::PartitionError;
 use crate::reader::Reader;
 
-/// Something that must never be.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{rule}: {detail}")]
 pub struct Violation {
     /// Which rule was broken.
     pub rule: &'static str,
-    /// The details of the violation.
     pub detail: String,
 }
 
 /// Checks all rules on a partition to which nothing is being applied.
 ///
 /// # Errors
-/// A database error, damaged or missing rows.
+/// Fails on a database error or on corrupt or missing rows.
 pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
     let mut found = Findings::default();
     sessions::check(reader, &mut found)?;
@@ -41,7 +40,7 @@ pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
 /// a wrong counter would stop every replica that applies a later command.
 ///
 /// # Errors
-/// As [`check`].
+/// Same as [`check`].
 pub fn check_counters(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
     let mut found = Findings::default();
     counters::check(reader, &mut found)?;

@@ -1,11 +1,10 @@
 //! The replicated state machine of one partition: registry, sessions, event stream, checkpoints, the
 //! queues of cloud-to-device messages, and the names of files.
 //!
-//! Committed log entries go in through [`Partition::apply`], in order; the result is an [`Outcome`] for each
-//! command. Applying is synchronous and deterministic: no clock, no randomness, no order that a hash map
-//! chose. Time comes with the [`Envelope`], keys and limits with the commands. So every replica holds the
-//! same rows at the same position, however it got there: by applying, by re-applying after a crash, or by
-//! taking in a snapshot.
+//! [`Partition::apply`] applies committed log entries in order and returns an [`Outcome`] for each command. It is
+//! synchronous and deterministic: no clock, randomness or hash map order. Time comes from the [`Envelope`], keys and
+//! limits from the commands. Replicas at the same position therefore hold the same rows, whether they applied the log,
+//! replayed it after a crash or installed a snapshot.
 //!
 //! ```text
 //!  op/*        one command each: inputs, rules, answer
@@ -14,7 +13,7 @@
 //!  reader      everything that is read, from any thread
 //!  query       answers to queries over twins; index: which paths have an index
 //!  export ─► chunks ─► import     a replica's rows, for another one
-//!  backup      the same for a file, and back; fork: a copy that goes on in a new cluster
+//!  backup      the same for a file, and back; fork: continuing in a new cluster
 //!  scrub       checksums of slices of the rows, to compare replicas while they serve
 //!  table/*     one kind of row each; the registry of keys
 //!  unit        the data of a whole hub: its shard of the events, its removal

@@ -39,7 +39,7 @@ pub fn describe() {
     );
 }
 
-/// The counts of one apply, handed over at its end.
+/// Metrics accumulated during one apply and published at its end.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     events: u64,

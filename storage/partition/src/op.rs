@@ -1,7 +1,7 @@
 //! The operations: each file holds one command's inputs, rules and result.
 //!
-//! `apply` is the authority on every rule: checks made before proposing are a courtesy. It reads no
-//! clock and draws nothing; it either refuses and changes nothing, or does all of its work.
+//! `apply` enforces every rule; checks before proposing are advisory. It uses no clock or randomness, and either
+//! succeeds completely or rejects without side effects.
 
 mod announce_stream;
 mod append_events;

@@ -9,54 +9,40 @@ use crate::op::{
 use crate::rejection::Rejection;
 use crate::table::checkpoint::Checkpoint;
 
-/// The outcomes of one entry's commands, in order. None for an entry without commands; the one
-/// outcome [`Outcome::Skipped`] for an entry that was applied before.
+/// The outcomes of an entry's commands, in order. Empty if it has none; a single [`Outcome::Skipped`] if it was already
+/// applied.
 pub type Answer = Vec<Outcome>;
 
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// Of `CreateIdentity`, and of a `PutIdentity` of a new identity.
+    /// From `CreateIdentity`, or `PutIdentity` for a new identity.
     Created(Box<IdentityRecord>),
-    /// Of `UpdateIdentity`, `RegenerateKeys`, and of a `PutIdentity` of an existing identity.
+    /// From `UpdateIdentity`, `RegenerateKeys`, `SetLogin`, or `PutIdentity` for an existing identity.
     Updated(Box<Updated>),
-    /// Of `DeleteIdentity`.
     Deleted(Box<Deleted>),
-    /// Of `Attach`.
     Attached(Attached),
-    /// Of `Detach`.
     Detached(Detached),
-    /// Of `AppendEvents`.
     Appended(Appended),
-    /// Of `SetCheckpoint`.
     Checkpointed(Checkpoint),
-    /// Of `DeleteCheckpoint`: there is none any more.
     CheckpointDeleted,
-    /// Of `TrimEvents`.
     Trimmed(Trimmed),
-    /// Of `Subscribe`.
     Subscribed(Subscribed),
-    /// Of `UpdateTwin`.
     TwinUpdated(Box<TwinUpdated>),
-    /// Of `ReportTwin`: `$version` of the reported properties.
+    /// The new `$version` of the reported properties.
     TwinReported(u64),
-    /// Of `Queue`.
     Queue(QueueOutcome),
-    /// Of `BuildIndex`.
     IndexStep(IndexStep),
-    /// Of `Renew`.
     Renewed(Renewed),
-    /// Of `SaveLane`, `SaveLaneDeadLetters` and `DeleteLane`.
+    /// From `SaveLane`, `SaveLaneDeadLetters` or `DeleteLane`.
     LaneSaved,
-    /// Of `FileCommand`.
     File(FileOutcome),
-    /// Of `JobCommand`.
     Job(JobOutcome),
-    /// Of `AnnounceStream`.
+    /// From `AnnounceStream`.
     Announced,
-    /// Of `Connect`, with the generation of the attached identity.
+    /// From `Connect`, with the generation of the attached identity.
     Connected(Attached, Generation),
-    /// Of `EntryCommand`.
+    /// From `EntryCommand`.
     EntriesWritten(ETag),
     /// The command was refused and changed nothing.
     Rejected(Rejection),

@@ -55,7 +55,7 @@ impl Partition {
     /// Reads the sessions, and the events since their rows were written.
     ///
     /// # Errors
-    /// A database error, damaged rows, or data of another partition.
+    /// A database error, corrupt rows, or data of another partition.
     pub fn open(
         store: StateStore,
         group: GroupId,
@@ -89,31 +89,31 @@ impl Partition {
         })
     }
 
-    /// The last applied entry and membership.
+    /// Returns the last applied entry and membership.
     pub fn applied(&self) -> &Applied {
         &self.applied
     }
 
-    /// A handle that reads the applied state; stays valid across [`Partition::adopt`].
+    /// Returns a handle that reads the applied state; stays valid across [`Partition::adopt`].
     pub fn reader(&self) -> Reader {
         Reader::new(self.rows.store.clone(), self.id, Arc::clone(&self.shared))
     }
 
-    /// A handle that makes the applied state durable.
+    /// Returns a handle that makes the applied state durable.
     pub fn flusher(&self) -> Flusher {
         Flusher::new(self.rows.store.clone(), Arc::clone(&self.shared))
     }
 
-    /// A consistent view of everything that is applied now, to be read chunk by chunk.
+    /// Returns a consistent view of everything that is applied now, to be read chunk by chunk.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn export(&self) -> Result<Export, PartitionError> {
         Export::new(&self.rows, self.id, &self.shared, &OF_A_PARTITION)
     }
 
-    /// Begins to take in an export of another replica, in a directory of its own below `staging`, which
-    /// must be on the store's file system. Nothing changes until [`Partition::adopt`].
+    /// Starts importing another replica's export into a subdirectory of `staging`, which must be on the store's file
+    /// system. Nothing changes until [`Partition::adopt`].
     ///
     /// # Errors
     /// A database or file error.
@@ -122,11 +122,10 @@ impl Partition {
         Import::new(&self.rows.store, self.group, self.id, target, staging)
     }
 
-    /// Removes a group's data. The group must not be open. Data that the disk gives back later cannot
-    /// come alive again in a new replica of the group.
+    /// Removes a closed group's data. Rows that linger on disk cannot reappear in a new replica of the group.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn destroy(store: &StateStore, group: GroupId) -> Result<(), PartitionError> {
         let copy = pointer::read(store, group)?;
         let next = copy.saturating_add(1);

@@ -1,10 +1,10 @@
-//! Where in the replicated log a replica stands.
+//! Positions in the replicated log.
 
 use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-/// The place of an entry in the replicated log.
+/// The position of an entry in the replicated log.
 ///
 /// Ordered as Raft orders log ids: by term, then by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
@@ -18,9 +18,9 @@ pub struct Position {
 /// The payload of a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
-    /// Nothing: marks the begin of a term.
+    /// A no-op that marks the start of a term.
     Blank,
-    /// The group's membership, in bytes that this crate keeps and does not read.
+    /// The group's membership, opaque to this crate.
     Membership(Bytes),
     /// An encoded [`Envelope`](crate::Envelope).
     Command(Bytes),
@@ -29,7 +29,7 @@ pub enum Payload {
 /// The last entry and membership that a replica has applied.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Applied {
-    /// The last applied entry; none before the first.
+    /// The last applied entry; `None` before the first.
     pub position: Option<Position>,
     /// The last membership, and the entry that brought it.
     pub membership: Option<(Option<Position>, Bytes)>,

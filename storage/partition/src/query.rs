@@ -1,8 +1,7 @@
 //! Queries over the twins of a partition.
 //!
-//! A query is answered in slices: each begins behind a key, looks at rows in the order of keys until it
-//! has enough or is told to stop, and says where to go on. Slices of one query see the partition at
-//! different moments; within one, all rows are of the same.
+//! A query runs in slices. Each starts after a key, scans in key order until it is full or told to stop, and returns a
+//! cursor. Each slice reads its own consistent snapshot.
 //!
 //! ```text
 //!  Program ─ plan ─► candidates ─► row ─ keeps? ─► sink ─► QueryPart
@@ -10,7 +9,7 @@
 //!            └ index keys that may match  paths
 //! ```
 //!
-//! An index only proposes candidates: whether a row is in the answer is decided by its condition.
+//! An index only supplies candidates; the condition decides whether a row matches.
 
 mod answer;
 mod candidates;
@@ -55,11 +54,10 @@ pub(crate) struct RowSource<'a> {
 }
 
 impl Reader {
-    /// Answers a slice of a query. Blocks on the disk and the processor; `go_on` is asked
-    /// after each row, and at its `false` the slice ends early.
+    /// Runs one slice of a query. Blocks on disk and CPU. Calls `go_on` after each row and stops if it returns `false`.
     ///
     /// # Errors
-    /// A database error, damaged rows, [`QueryFailure::TooManyGroups`] and [`QueryFailure::RowTooLarge`].
+    /// A database error, corrupt rows, [`QueryFailure::TooManyGroups`] and [`QueryFailure::RowTooLarge`].
     pub fn query(
         &self,
         program: &Program,
@@ -80,7 +78,7 @@ impl Reader {
         run.unwrap_or_else(|error| Err(error.into()))
     }
 
-    /// Counts of all rows are kept, not counted.
+    /// Serves an unfiltered `COUNT()` from the partition's counters.
     fn answer_from_counters(&self, program: &Program, slice: &QuerySlice) -> Option<QueryRun> {
         let Output::Groups {
             keys, aggregates, ..
@@ -171,7 +169,7 @@ fn run_slice(
     })
 }
 
-/// Looks at one candidate.
+/// Adds a candidate to `sink` if it matches.
 fn evaluate_candidate(
     source: &RowSource<'_>,
     program: &Program,

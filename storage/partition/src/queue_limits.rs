@@ -1,30 +1,29 @@
-//! The limits that operations on queues keep.
+//! Queue limits.
 
 use std::time::Duration;
 
 use roost_model::Limits;
 
-/// How full queues may be, and for how long. The proposer's settings travel with the command, so that
-/// replicas with other settings come to the same result.
+/// Queue size and lifetime limits. Carried in the command, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct QueueLimits {
-    /// Messages of one identity, those that receivers hold included.
+    /// Messages per identity, including locked ones.
     pub messages: u32,
     /// Size of a message, in bytes.
     pub message_bytes: u32,
-    /// How long a message waits unless its sender says otherwise.
+    /// The default time to live.
     pub ttl: Duration,
-    /// The longest that a sender can let a message wait.
+    /// The maximum time to live that a sender may set.
     pub max_ttl: Duration,
     /// How often a message may be abandoned.
     pub deliveries: u8,
-    /// Dead letters of one identity; the oldest goes first.
+    /// Dead letters of one identity; the oldest is evicted first.
     pub dead_letters: u32,
-    /// How long a record of feedback waits.
+    /// The time to live of a feedback record.
     pub feedback_ttl: Duration,
-    /// How often a batch of feedback may be abandoned.
+    /// How often a feedback batch may be abandoned.
     pub feedback_deliveries: u8,
-    /// Records of feedback that wait in a partition; the oldest goes first.
+    /// Feedback records that wait in a partition; the oldest is evicted first.
     pub feedback_records: u32,
 }
 

@@ -52,12 +52,12 @@ impl ReadView {
         &self.applied
     }
 
-    /// The numbers of the events that are kept.
+    /// Returns the numbers of the events that are kept.
     pub(crate) fn events(&self) -> Range<SequenceNumber> {
         self.row.begin..self.row.next
     }
 
-    /// The tail at which a table's live rows begin. Rows of trimmed events may linger on disk.
+    /// Returns the tail at which a table's live rows begin. Rows of trimmed events may linger on disk.
     pub(crate) fn first_tail(&self, table: TableId) -> Vec<u8> {
         if table == EVENT {
             table::event::tail(self.row.begin).to_vec()
@@ -70,8 +70,8 @@ impl ReadView {
         Ok(self.view.get(table, &self.prefix.key(tail))?)
     }
 
-    /// Calls `take` with tail and value of a table's rows from a tail on, until it says `false`.
-    /// True when the table's end was reached.
+    /// Calls `take` with each row's tail and value, starting at `from`, until it returns `false`. Returns whether the
+    /// end of the table was reached.
     pub(crate) fn walk(
         &self,
         table: TableId,
@@ -96,7 +96,7 @@ impl ReadView {
         Ok(reached)
     }
 
-    /// A checksum of all rows. Equal replicas at the same position have equal ones.
+    /// Returns a checksum of all rows. Equal replicas at the same position have equal ones.
     pub(crate) fn fingerprint(&self) -> Result<u64, PartitionError> {
         let mut digest = Digest::default();
         for table in OF_A_PARTITION {

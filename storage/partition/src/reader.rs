@@ -54,39 +54,39 @@ impl Reader {
         Self { store, id, shared }
     }
 
-    /// The partition's number in its hub.
+    /// Returns the partition's number in its hub.
     pub fn partition(&self) -> PartitionId {
         self.id
     }
 
-    /// The last applied entry.
+    /// Returns the last applied entry.
     pub fn position(&self) -> Option<Position> {
         self.row().position
     }
 
-    /// A checksum of all rows: replicas at the same position have the same.
+    /// Returns a checksum of all rows: replicas at the same position have the same.
     ///
     /// # Errors
-    /// A database error, damaged rows.
+    /// Fails on a database error or corrupt rows.
     pub fn fingerprint(&self) -> Result<u64, PartitionError> {
         let _guard = self.shared.export_guard();
         self.read(|rows, _| ReadView::new(rows.store.view(), rows.prefix, self.id)?.fingerprint())
     }
 
-    /// The fingerprint as of the entry `index`, while later entries are applied. Blocks for at most
-    /// `patience`. `None` on a timeout, or when later entries were applied already.
+    /// Returns the fingerprint as of the entry `index`, while later entries are applied. Blocks for at most `timeout`.
+    /// `None` on a timeout, or when later entries were applied already.
     ///
     /// # Errors
-    /// A database error, damaged rows.
+    /// Fails on a database error or corrupt rows.
     pub fn fingerprint_at(
         &self,
         index: u64,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Option<u64>, PartitionError> {
         let Some(PendingView { view, _guard }) = self.view_at(index)? else {
             return Ok(None);
         };
-        view.wait(patience)
+        view.wait(timeout)
             .map(|view| view.fingerprint())
             .transpose()
     }
@@ -94,7 +94,7 @@ impl Reader {
     /// Asks for a view as of the entry `index`, without waiting for it. `None` when later entries were applied already.
     ///
     /// # Errors
-    /// A database error, damaged rows.
+    /// Fails on a database error or corrupt rows.
     pub fn view_at(&self, index: u64) -> Result<Option<PendingView>, PartitionError> {
         let _guard = self.shared.export_guard();
         let now = || ReadView::new(self.store.view(), self.shared.published().prefix, self.id);
@@ -102,10 +102,10 @@ impl Reader {
         Ok(view.map(|view| PendingView { view, _guard }))
     }
 
-    /// The paths that have an index, built or not.
+    /// Returns the paths that have an index, built or not.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn indexes(&self) -> Result<Vec<IndexPath>, PartitionError> {
         let catalog = self.read(|rows, _| Catalog::read(rows))?;
         Ok(catalog
@@ -115,11 +115,10 @@ impl Reader {
             .collect())
     }
 
-    /// Roughly how many bytes a copy of the partition has: its events as they were sent, and its other rows as they
-    /// lie on disk.
+    /// Estimates the replica's size: uncompressed events plus other rows as stored on disk.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn approximate_bytes(&self) -> Result<u64, PartitionError> {
         let prefix = self.shared.published().prefix;
         let mut bytes = self.event_bytes();
@@ -135,8 +134,7 @@ impl Reader {
         self.shared.published().row
     }
 
-    /// Reads rows. Done again when the rows were taken away meanwhile: when another copy became current,
-    /// or events were trimmed.
+    /// Runs `read`, retrying if a snapshot install or a trim removed its rows concurrently.
     pub(crate) fn read<T>(
         &self,
         read: impl Fn(&Rows, &PartitionRow) -> Result<T, PartitionError>,
@@ -152,7 +150,8 @@ impl Reader {
             };
             let result = read(&rows, &row);
             let begin = match &result {
-                // The stored row goes with the events. The published one follows it, unless the replica is gone.
+                // The stored row changes atomically with the events. The published one lags, forever if the replica is
+                // gone.
                 Err(PartitionError::EventMissing(_)) => {
                     PartitionRow::read(&rows, self.id)?.begin.min(row.next)
                 }

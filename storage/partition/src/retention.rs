@@ -7,15 +7,14 @@ use roost_model::{SequenceNumber, Timestamp};
 use crate::error::PartitionError;
 use crate::reader::Reader;
 
-/// Up to where events are to be trimmed, so that none is older than `max_age` and their records have at
-/// most about `max_bytes`; `None` when nothing is to be done. The leader proposes it as
-/// [`TrimEvents`](crate::TrimEvents).
+/// Returns the point to which events must be trimmed to satisfy `max_age` and, approximately, `max_bytes`, if any. The
+/// leader proposes it as [`TrimEvents`](crate::TrimEvents).
 ///
-/// A batch goes when all of it may. Size is measured between marks ([`crate::Cadence`]), so the newest
-/// events always stay.
+/// Only whole batches are trimmed. Size is measured between marks ([`crate::Cadence`]), so the size limit never removes
+/// the newest events.
 ///
 /// # Errors
-/// A database error, damaged or missing rows.
+/// Fails on a database error or on corrupt or missing rows.
 pub fn trim_point(
     reader: &Reader,
     now: Timestamp,

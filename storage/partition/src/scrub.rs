@@ -22,7 +22,7 @@ pub struct RowCursor {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct SliceChecksum {
     checksum: u64,
-    /// Where the next slice begins; none after the last row.
+    /// Where the next slice begins; `None` after the last row.
     pub next: Option<RowCursor>,
 }
 
@@ -34,10 +34,10 @@ pub struct PendingView {
 }
 
 impl PendingView {
-    /// Reads about `bytes` of rows from the cursor on. None if the entry has not been applied yet.
+    /// Reads about `bytes` of rows from the cursor on. `None` if the entry has not been applied yet.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn checksum(
         self,
         from: &RowCursor,

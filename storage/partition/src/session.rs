@@ -7,16 +7,16 @@ use roost_model::{
 
 use crate::will::Will;
 
-/// The session of an identity: which connection may speak for it, and how far it has got.
+/// An identity's current connection and its send progress.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct SessionState {
-    /// Given out in log order: the higher one is the newer session.
+    /// Assigned in log order, so a newer session has a higher epoch.
     pub epoch: ConnectionEpoch,
     /// The generation of the identity that attached.
     pub generation: Generation,
     /// The node that holds the connection.
     pub node: NodeId,
-    /// The start of that node in which the connection was made.
+    /// The node's incarnation when the connection was made.
     pub incarnation: Incarnation,
     /// How the connection was authenticated.
     pub auth: AuthMethod,
@@ -30,13 +30,13 @@ pub struct SessionState {
     pub channels: Channels,
     /// The Plug and Play model that the device named.
     pub model_id: Option<String>,
-    /// The key of the identity's own that signed the connection's token, if one did.
+    /// The identity's key that signed the token, if any.
     pub key: Option<KeyFingerprint>,
-    /// When the credential runs out, if it does.
+    /// When the credential expires, if ever.
     pub expires_at: Option<Timestamp>,
     /// Stored as telemetry if the connection is lost.
     pub will: Option<Box<Will>>,
-    /// Since when the identity has been connected without a break; replacing a session is no break.
+    /// The start of the identity's uninterrupted connection. A takeover does not reset it.
     pub connected_since: Timestamp,
     /// The last attach or stored event.
     pub last_activity_at: Timestamp,
@@ -53,16 +53,14 @@ pub(crate) struct SessionCredential {
     pub(crate) expires_at: Option<Timestamp>,
 }
 
-/// A session that is over: the node that holds its connection must cut it.
+/// An ended session, whose node must close the connection.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct EndedSession {
-    /// The identity of the session.
     pub identity: Identity,
-    /// Which of the identity's sessions.
     pub epoch: ConnectionEpoch,
     /// The node that holds the connection.
     pub node: NodeId,
-    /// The start of that node in which the connection was made.
+    /// The node's incarnation when the connection was made.
     pub incarnation: Incarnation,
 }
 
@@ -84,7 +82,7 @@ impl SessionState {
         });
     }
 
-    /// The subscriptions that persist for the identity's next connection.
+    /// Returns the subscriptions that persist for the identity's next connection.
     pub(crate) fn subscriptions(&self) -> Option<Channels> {
         (!self.clean).then_some(self.channels)
     }

@@ -14,13 +14,13 @@ use crate::rejection::AppendRejection;
 use crate::session::{SessionCredential, SessionState};
 use crate::table;
 
-/// By identity key.
+/// Sessions by identity key.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     by_key: HashMap<Box<[u8]>, Entry>,
-    /// How many of them are of devices.
+    /// The number of device sessions, excluding modules.
     devices: usize,
-    /// Keys of entries that became dirty; may hold keys that no longer are, or twice.
+    /// Keys that became dirty. May contain stale keys and duplicates.
     dirty: Vec<Box<[u8]>>,
 }
 
@@ -45,12 +45,12 @@ impl Sessions {
         self.by_key.get(key).map(|entry| &entry.state)
     }
 
-    /// How many devices have one; those of modules are not counted.
+    /// Returns the number of device sessions, excluding modules.
     pub(crate) fn devices(&self) -> usize {
         self.devices
     }
 
-    /// In no particular order.
+    /// Iterates over the sessions in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &SessionState)> {
         self.by_key
             .iter()
@@ -74,7 +74,7 @@ impl Sessions {
         Some(gone.state)
     }
 
-    /// Notes a session's subscriptions; returns its new state, none if it is not the current one.
+    /// Sets a session's subscriptions and returns its state, or `None` if `epoch` is not current.
     pub(crate) fn subscribe(
         &mut self,
         key: &[u8],
@@ -89,7 +89,7 @@ impl Sessions {
         Some(&entry.state)
     }
 
-    /// Lets a session rest on another credential; gives its new state, none if it is not the current one.
+    /// Replaces a session's credential and returns its state, or `None` if `epoch` is not current.
     pub(crate) fn renew(
         &mut self,
         key: &[u8],
@@ -113,7 +113,7 @@ impl Sessions {
         Some(&entry.state)
     }
 
-    /// Decides about a record of a session, and takes it into account if it is to be stored.
+    /// Checks a record's epoch and sequence number, and advances the session if the record is to be stored.
     pub(crate) fn admit(
         &mut self,
         key: &[u8],
@@ -147,7 +147,7 @@ impl Sessions {
         Verdict::Store
     }
 
-    /// Takes a stored batch into account, as [`Sessions::admit`] did when it was stored.
+    /// Replays a stored batch, advancing sessions as [`Sessions::admit`] did.
     pub(crate) fn fold(&mut self, batch: &StoredBatch) -> Result<(), PartitionError> {
         for record in batch {
             let (_, record) = record.map_err(|error| PartitionError::row("event", error))?;
@@ -165,7 +165,7 @@ impl Sessions {
         Ok(())
     }
 
-    /// Calls `write` with every session whose row is behind, in the order of keys. Afterwards none is.
+    /// Calls `write` for each dirty session in key order, and marks it clean.
     pub(crate) fn write_dirty(&mut self, mut write: impl FnMut(&[u8], &SessionState)) {
         let mut keys = std::mem::take(&mut self.dirty);
         keys.sort_unstable();
@@ -180,7 +180,7 @@ impl Sessions {
 }
 
 impl Entry {
-    /// True when the entry became dirty by it.
+    /// Records progress. Returns whether the entry was clean before.
     fn advance(&mut self, sequence: u64, at: Timestamp) -> bool {
         self.state.last_sequence = sequence;
         self.state.last_activity_at = self.state.last_activity_at.max(at);

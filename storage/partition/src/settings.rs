@@ -8,7 +8,7 @@ use roost_model::{Level, SequenceNumber};
 /// Called with the next sequence number whenever it changed and the change is readable.
 pub type AppendHook = Arc<dyn Fn(SequenceNumber) + Send + Sync>;
 
-/// Gives the present name of a partition's hub.
+/// Returns the current name of a partition's hub.
 pub type HubLabel = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// How a replica is opened.
@@ -21,15 +21,13 @@ pub struct PartitionSettings {
     pub hub_label: HubLabel,
     /// When session rows are written.
     pub cadence: Cadence,
-    /// Lets entries follow on a gap. Only storage test suites have such logs; a real one with a gap
-    /// has lost entries.
+    /// Permits gaps in the log, for storage test suites. In production a gap means lost entries.
     pub allow_gaps: bool,
     /// Entries of a higher level are refused, as an older release does.
     pub newest_level: Level,
 }
 
-/// How many stored events a replica lets pass before it writes the rows of the sessions that sent
-/// them. Whichever of the two is reached first counts.
+/// How often dirty session rows are written: after this many events or bytes, whichever comes first.
 ///
 /// Part of the replicated behaviour: all replicas of a partition must use the same values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

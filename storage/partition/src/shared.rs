@@ -12,7 +12,7 @@ use crate::sessions::Sessions;
 use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::Prefix;
 
-/// Bytes of trimmed events for which files are rewritten, at least.
+/// Minimum size of trimmed events that triggers a compaction.
 const MIN_RECLAIMED_BYTES: u64 = 16 << 20;
 
 /// Written by the replica after each write to the store, never before.
@@ -24,7 +24,7 @@ pub(crate) struct Shared {
     pub(crate) change_feeds: ChangeFeeds,
     pub(crate) index_waiters: IndexWaiters,
     exports: AtomicUsize,
-    /// Bytes of trimmed events of which files have been freed.
+    /// The value of `trimmed_bytes` at the last compaction.
     reclaimed: AtomicU64,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct Published {
     pub(crate) row: PartitionRow,
 }
 
-/// As long as it lives, files whose rows are dead stay on disk: a view may still show them.
+/// Prevents dropping files of deleted rows while a view may still read them.
 #[derive(Debug)]
 pub(crate) struct ExportGuard {
     shared: Arc<Shared>,
@@ -58,8 +58,7 @@ impl Shared {
         *self.published.read()
     }
 
-    /// Whether the trimmed events still on disk are worth a compaction: at least as many bytes as are
-    /// retained.
+    /// Returns whether the trimmed events still on disk are worth a compaction: at least as many bytes as are retained.
     pub(crate) fn needs_compaction(&self, row: &PartitionRow) -> bool {
         let trimmed = row.trimmed_bytes;
         let dead = trimmed.saturating_sub(self.reclaimed.load(Ordering::Relaxed));
@@ -70,7 +69,7 @@ impl Shared {
         self.reclaimed.store(row.trimmed_bytes, Ordering::Relaxed);
     }
 
-    /// Taken before the view that it protects.
+    /// Returns a guard, which must be acquired before opening the view that it protects.
     pub(crate) fn export_guard(self: &Arc<Self>) -> ExportGuard {
         self.exports.fetch_add(1, Ordering::SeqCst);
         ExportGuard {

@@ -1,4 +1,4 @@
-//! The tables that all groups of a node share, and the registry of everything that makes a key.
+//! The tables that all groups of a node share, and their key layout.
 //!
 //! ```text
 //! key = group u32 BE │ copy u32 BE │ tail
@@ -26,8 +26,8 @@
 //!                 1, index u32 BE, digest u64 BE, identity key
 //! ```
 //!
-//! A group has one *current* copy of its data. A snapshot is put together as the next copy and becomes
-//! current when the pointer is flipped; rows of any other copy are left-overs.
+//! A group has one *current* copy of its data. A snapshot is staged as the next copy and becomes current when the
+//! pointer is updated; rows of any other copy are garbage.
 //!
 //! Ids and tags are never reused. Values begin with a version byte.
 
@@ -68,9 +68,9 @@ pub const META_TABLE: TableId = TableId(5);
 pub(crate) const TWIN: TableId = TableId(6);
 /// Cloud-to-device messages.
 pub(crate) const QUEUE: TableId = TableId(7);
-/// When they expire.
+/// Cloud-to-device messages by expiry time.
 pub(crate) const QUEUE_EXPIRY: TableId = TableId(8);
-/// Feedback for their senders.
+/// Feedback on cloud-to-device messages.
 pub(crate) const FEEDBACK: TableId = TableId(9);
 /// Indexes over twins.
 pub(crate) const INDEX: TableId = TableId(10);
@@ -101,7 +101,7 @@ pub(crate) const OF_A_BACKUP: [TableId; 8] = [
     FEEDBACK,
 ];
 
-/// The tables to open a node's state store with.
+/// Returns the tables to open a node's state store with.
 pub fn tables() -> Vec<TableSpec> {
     let small = |name| TableSpec {
         name,

@@ -31,7 +31,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// The rows as they were before this transaction.
+    /// Returns the rows as they were before this transaction.
     pub(crate) fn stored(&self) -> &'a Rows {
         self.rows
     }
@@ -48,7 +48,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// The rows of a small range, ascending.
+    /// Returns the rows of a small range, ascending.
     pub(crate) fn collect(
         &self,
         table: TableId,
@@ -60,7 +60,7 @@ impl<'a> Transaction<'a> {
             .collect()
     }
 
-    /// The rows of a range, ascending, read as far as they are asked for.
+    /// Lazily iterates over a range in ascending order, including this transaction's writes.
     pub(crate) fn rows(
         &self,
         table: TableId,
@@ -91,7 +91,7 @@ impl<'a> Transaction<'a> {
         })
     }
 
-    /// The first `limit` rows from a tail on, ascending.
+    /// Returns the first `limit` rows from a tail on, ascending.
     pub(crate) fn first_from(
         &self,
         table: TableId,

@@ -1,6 +1,6 @@
 //! The data of a whole hub (a unit) in a node's store.
 //!
-//! A partition's group is `(unit + 1) << 16 | partition`, so all keys of a hub begin with the same two bytes. The events
+//! A partition's group is `(unit + 1) << 16 | partition`, so all keys of a hub share a two-byte prefix. The events
 //! of every hub but the first are a [`Shard`]: a blob file is deleted only when all of its events are, and must
 //! therefore not mix hubs. All other tables are shared, since compaction frees their rows one by one.
 
@@ -24,7 +24,7 @@ const FIRST_HUB_PREFIX: u16 = 1;
 /// closed; it does not delay that of events.
 ///
 /// # Errors
-/// A database error.
+/// Fails on a database error.
 pub fn destroy_unit(store: &StateStore, unit: UnitId) -> Result<(), PartitionError> {
     let Some(prefix) = unit.0.checked_add(1) else {
         return Ok(());
@@ -46,10 +46,10 @@ pub fn destroy_unit(store: &StateStore, unit: UnitId) -> Result<(), PartitionErr
     Ok(store.drop_shard(event_shard(prefix))?)
 }
 
-/// The hubs of which the store holds anything, ascending. Costs one seek for each.
+/// Returns the hubs of which the store holds anything, ascending. Costs one seek for each.
 ///
 /// # Errors
-/// A database error.
+/// Fails on a database error.
 pub fn stored_units(store: &StateStore) -> Result<Vec<UnitId>, PartitionError> {
     let mut prefixes: BTreeSet<u16> = store.shards().iter().map(|shard| shard.prefix).collect();
     let mut next = Some(FIRST_HUB_PREFIX);
@@ -78,7 +78,7 @@ fn event_shard(prefix: u16) -> Shard {
     }
 }
 
-/// A key behind all rows of a hub: that of partition 65,535, which no hub has.
+/// Returns an upper bound for a hub's keys: the group id of partition 65,535, which no hub has.
 fn end_of_hub(prefix: u16) -> [u8; 4] {
     (u32::from(prefix) << 16 | 0xffff).to_be_bytes()
 }

@@ -5,12 +5,12 @@ use roost_model::Event;
 const TYPE_PROPERTY: &str = "iothub-MessageType";
 const TYPE_VALUE: &str = "Will";
 
-/// An MQTT will: an event that is stored as telemetry when the connection goes without a goodbye.
+/// An MQTT will, stored as telemetry when the connection is lost.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Will(pub Event);
 
 impl Will {
-    /// The event to store: marked as a will, whatever the device called it.
+    /// Returns the event to store, with its message type forced to `Will`.
     ///
     /// Source: IoT Hub developer guide, "Communicate with an IoT hub using the MQTT protocol", will.
     pub(crate) fn telemetry(&self) -> Event {

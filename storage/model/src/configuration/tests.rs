@@ -73,7 +73,7 @@ fn null_brings_a_default_back() {
 }
 
 #[test]
-fn a_hub_that_gets_another_name_answers_to_the_old_one_until_that_is_taken_away() {
+fn a_renamed_hub_keeps_its_old_name_as_an_alias() {
     let names =
         |hub: &HubConfiguration| -> Vec<String> { hub.hosts().map(ToString::to_string).collect() };
     let renamed = changed(&hub(), json!({ "name": "new.local" })).unwrap();
@@ -169,7 +169,7 @@ fn a_value_that_lacks_a_unit_or_has_another_one_is_refused_with_an_example() {
 }
 
 #[test]
-fn the_least_retention_and_the_most_aliases_are_taken() {
+fn minimum_retention_and_maximum_aliases_are_accepted() {
     let least = json!({ "age": "1min", "partition_size": MIN_RETENTION_BYTES });
     let least = changed(&hub(), json!({ "retention": least })).unwrap();
     assert_eq!(least.retention.age.as_secs(), MIN_RETENTION_SECONDS);

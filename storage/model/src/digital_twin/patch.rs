@@ -8,15 +8,16 @@ use crate::twin::{self, Object, TwinRef};
 
 const MAX_NAME_CHARS: usize = 64;
 
-/// Why a digital twin cannot be patched so.
+/// An invalid digital twin patch.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct InvalidPatch(String);
 
-/// The merge patch that does what `operations` say. It holds for this version of the twin only.
+/// Converts `operations` to a merge patch, which is valid only for this version of the twin.
 ///
 /// # Errors
-/// The first operation that is not `add`, `replace` or `remove` on a property, a component or a component's property.
+/// Returns an error for the first operation that is not `add`, `replace` or `remove` on a property, a component or a
+/// component's property.
 pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, InvalidPatch> {
     let not_an_array =
         || InvalidPatch("the body must be a JSON Patch: an array of operations".to_owned());
@@ -52,8 +53,8 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
     Ok(patch)
 }
 
-/// Adds to a patch all that is wanted at a path, changed or not: a device is sent the patch, and acknowledges whole
-/// values of components that it knows by their marker.
+/// Copies everything at `path` from `wanted` into `patch`, even if unchanged. The device receives only the patch,
+/// acknowledges whole values, and recognizes components by their marker.
 fn restate(patch: &mut Object, wanted: &Object, path: &[&str]) {
     let rest = path.get(1..).unwrap_or_default();
     for (name, value) in wanted
@@ -108,7 +109,7 @@ fn apply(twin: &TwinRef<'_>, desired: &mut Value, operation: &Value) -> Result<(
     }
 }
 
-/// An object with `$metadata` is a component.
+/// Converts a top-level value to its twin form. An object with `$metadata` becomes a component.
 fn root_value(value: &Value) -> Result<Value, String> {
     let Some(members) = value
         .as_object()

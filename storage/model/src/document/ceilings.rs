@@ -23,7 +23,7 @@ const SIZES: [&str; 4] = [
     "files.max_file_size",
     "mqtt.max_retained_bytes",
 ];
-/// The settings of other sections that can have a ceiling, beside those sizes and all limits of `throttle`.
+/// Other settings that can have a ceiling, in addition to `SIZES` and all `throttle` limits.
 const COUNTS: [&str; 8] = [
     "jobs.max_configurations",
     "mqtt.max_children",
@@ -55,10 +55,10 @@ impl Document for Ceilings {
 }
 
 impl Ceilings {
-    /// The ceilings after the changes in a JSON object; `null` removes one.
+    /// Returns the ceilings after the changes in a JSON object; `null` removes one.
     ///
     /// # Errors
-    /// A name that is neither a retention nor a limit, or a ceiling below the least value of its setting.
+    /// Fails if a setting cannot have a ceiling, or a ceiling is below its setting's minimum.
     pub fn changed(&self, changes: &Map<String, Value>) -> Result<Self, InvalidConfiguration> {
         let sample = HubName::parse("hub").map_err(|error| invalid("name", error))?;
         let sample = HubConfiguration::new(sample);
@@ -98,28 +98,28 @@ impl Ceilings {
         Ok(changed)
     }
 
-    /// The ceiling of a setting, such as `throttle.max_connections`.
+    /// Returns the ceiling of a setting, such as `throttle.max_connections`.
     pub fn get(&self, setting: &str) -> Option<u64> {
         self.0.get(setting).copied()
     }
 
-    /// A section with its settings brought down to the ceilings. Throttling is left as it is unless a limit is above its
-    /// ceiling, because a ceiling applies there by itself.
+    /// Clamps a section's settings to the ceilings. Unlimited throttle settings are unchanged, because throttling
+    /// enforces the ceilings directly.
     ///
     /// # Errors
-    /// A ceiling below the least value of its setting.
+    /// Fails if a ceiling is below its setting's minimum.
     pub fn lower<S: SettingsSection>(&self, section: S) -> Result<S, InvalidConfiguration> {
         let changes = self
             .excess_of(&section)
             .into_iter()
-            .filter_map(|(setting, most)| Some((setting.split_once('.')?.1.to_owned(), most)));
+            .filter_map(|(setting, limit)| Some((setting.split_once('.')?.1.to_owned(), limit)));
         match Map::from_iter(changes) {
             changes if changes.is_empty() => Ok(section),
             changes => section.changed(&changes.into()),
         }
     }
 
-    /// The settings of a section that are above their ceilings, with those ceilings.
+    /// Returns the settings of a section that are above their ceilings, with those ceilings.
     pub fn excess_of<S: SettingsSection>(&self, section: &S) -> Vec<(String, Value)> {
         if !self.0.keys().any(|setting| setting.starts_with(S::NAME)) {
             return Vec::new();
@@ -127,55 +127,55 @@ impl Ceilings {
         let above = section_values(section)
             .into_iter()
             .filter_map(|(setting, value)| {
-                let most = written(&setting, self.get(&setting).filter(|most| value > *most)?);
-                Some((setting, most))
+                let limit = written(&setting, self.get(&setting).filter(|limit| value > *limit)?);
+                Some((setting, limit))
             });
         above.collect()
     }
 
-    /// The ceilings in the notation of their settings.
+    /// Returns the ceilings in the notation of their settings.
     pub fn to_json(&self) -> Map<String, Value> {
         let all = self.0.iter();
-        all.map(|(setting, most)| (setting.clone(), written(setting, *most)))
+        all.map(|(setting, limit)| (setting.clone(), written(setting, *limit)))
             .collect()
     }
 
-    /// The first setting that a change raises above its ceiling, with that ceiling as text.
+    /// Returns the first setting that a change raises above its ceiling, with that ceiling as text.
     pub fn exceeded_by(
         &self,
         before: &HubConfiguration,
         after: &HubConfiguration,
     ) -> Option<(String, String)> {
         let (before, after) = (values(before), values(after));
-        let (setting, most) = self.0.iter().find(|(setting, most)| {
-            after.get(*setting) > Some(*most) && after.get(*setting) > before.get(*setting)
+        let (setting, limit) = self.0.iter().find(|(setting, limit)| {
+            after.get(*setting) > Some(*limit) && after.get(*setting) > before.get(*setting)
         })?;
-        let ceiling = match written(setting, *most) {
+        let ceiling = match written(setting, *limit) {
             Value::String(text) => text,
             number => number.to_string(),
         };
         Some((setting.clone(), ceiling))
     }
 
-    /// The changes that bring a configuration down to the ceilings, for [`HubConfiguration::changed`].
+    /// Returns the changes that bring a configuration down to the ceilings, for [`HubConfiguration::changed`].
     pub fn lowering(&self, configuration: &HubConfiguration) -> Map<String, Value> {
         let mut changes = Map::new();
         for (setting, value) in values(configuration) {
             // The default time to live cannot exceed the longest one.
             let longest = self.0.get(LONGEST_TTL).filter(|_| setting == DEFAULT_TTL);
-            let most = self.0.get(&setting).into_iter().chain(longest).min();
-            if let Some(most) = most.filter(|most| value > **most)
+            let limit = self.0.get(&setting).into_iter().chain(longest).min();
+            if let Some(limit) = limit.filter(|limit| value > **limit)
                 && let Some((section, member)) = setting.split_once('.')
             {
                 let section = changes.entry(section).or_insert_with(|| Map::new().into());
-                section[member] = written(&setting, *most);
+                section[member] = written(&setting, *limit);
             }
         }
         changes
     }
 }
 
-/// Every setting that can have a ceiling, with its value.
+/// Returns every setting that can have a ceiling, with its value.
 fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
     let limits = serde_json::to_value(&configuration.limits).unwrap_or_default();
     let limits = limits.as_object().into_iter().flatten();
@@ -189,7 +189,7 @@ fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
     limits.chain(retention).collect()
 }
 
-/// The numbers and sizes of a section.
+/// Returns the numbers and sizes of a section.
 fn section_values<S: SettingsSection>(section: &S) -> BTreeMap<String, u64> {
     let members = serde_json::to_value(section).unwrap_or_default();
     let members = members.as_object().into_iter().flatten();
@@ -248,27 +248,28 @@ mod tests {
 
     #[test]
     fn a_setting_may_rise_to_its_ceiling_and_no_further() {
-        let most = ceilings(&json!({SIZE: "8 GiB", "limits.max_policies": 20})).unwrap();
-        let exceeded = |changes| most.exceeded_by(&hub(&json!({})), &hub(&changes));
+        let limit = ceilings(&json!({SIZE: "8 GiB", "limits.max_policies": 20})).unwrap();
+        let exceeded = |changes| limit.exceeded_by(&hub(&json!({})), &hub(&changes));
         assert_eq!(exceeded(json!({"limits": {"max_policies": 20}})), None);
         assert_eq!(
             exceeded(json!({"retention": {"partition_size": "1000 TiB"}})),
             Some((SIZE.to_owned(), "8 GiB".to_owned()))
         );
         let above = hub(&json!({"limits": {"max_policies": 30}}));
-        assert_eq!(most.exceeded_by(&above, &above), None);
+        assert_eq!(limit.exceeded_by(&above, &above), None);
     }
 
     #[test]
     fn lowering_gives_a_valid_configuration_at_the_ceilings() {
-        let most = json!({AGE: "2h", SIZE: 20_000_001, LONGEST_TTL: 60, "limits.max_policies": 99});
-        let (most, before) = (ceilings(&most).unwrap(), hub(&json!({})));
-        let after = before.changed(&most.lowering(&before)).unwrap();
+        let limit =
+            json!({AGE: "2h", SIZE: 20_000_001, LONGEST_TTL: 60, "limits.max_policies": 99});
+        let (limit, before) = (ceilings(&limit).unwrap(), hub(&json!({})));
+        let after = before.changed(&limit.lowering(&before)).unwrap();
         assert_eq!(after.retention.age, Duration::from_secs(7200));
         assert_eq!(after.retention.partition_size.bytes(), 20_000_001);
         assert_eq!(after.limits.devicebound_ttl_seconds, 60);
         assert_eq!(after.limits.max_policies, before.limits.max_policies);
-        assert_eq!(Document::validate(&most), Ok(()));
+        assert_eq!(Document::validate(&limit), Ok(()));
     }
 
     #[test]
@@ -293,7 +294,7 @@ mod tests {
 
     #[test]
     fn the_stored_layout_stays() {
-        let most = ceilings(&json!({AGE: "1m"})).unwrap();
-        assert_eq!(codec::encode(1, &most), b"\x01\x01\x0dretention.age\x3c");
+        let limit = ceilings(&json!({AGE: "1m"})).unwrap();
+        assert_eq!(codec::encode(1, &limit), b"\x01\x01\x0dretention.age\x3c");
     }
 }

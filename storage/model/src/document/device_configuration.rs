@@ -25,13 +25,13 @@ use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value};
 
 const DESIRED: &str = "properties.desired";
 const MAX_ID_CHARS: usize = 128;
-/// Deleted configurations whose settings are to go are remembered until so many others have followed.
+/// Maximum length of [`ConfigurationRemovals`].
 const MAX_REMOVALS: usize = 1000;
 
 /// One configuration. Its id is that of its document.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DeviceConfiguration {
-    /// Random: tells it from an earlier one of the same id.
+    /// A random number that distinguishes this configuration from an earlier one with the same id.
     pub instance: u64,
     pub schema_version: Option<String>,
     pub labels: BTreeMap<String, String>,
@@ -41,7 +41,7 @@ pub struct DeviceConfiguration {
     pub content: String,
     /// Empty for no target.
     pub target_condition: String,
-    /// The higher one wins a path, and of equal ones the newer.
+    /// On a conflicting path the higher priority wins; ties go to the newer configuration.
     pub priority: i32,
     /// Queries by name, whose rows are counted.
     pub metrics: BTreeMap<String, String>,
@@ -49,7 +49,7 @@ pub struct DeviceConfiguration {
     pub updated_at: Timestamp,
 }
 
-/// The member of a configuration's `content` that it has.
+/// Which field of a configuration's `content` is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum ContentKind {
     /// `deviceContent`.
@@ -68,9 +68,9 @@ pub struct ConfigurationRemovals(pub Vec<u64>);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ConfigurationCounts {
     pub targeted: u64,
-    /// Those in which it has set at least one path.
+    /// Twins in which it has set at least one path.
     pub applied: u64,
-    /// Those that have no room for it.
+    /// Twins that it would push over their limits.
     pub refused: u64,
 }
 
@@ -108,7 +108,7 @@ impl Document for ConfigurationRemovals {
 }
 
 impl ConfigurationRemovals {
-    /// With one more, and without the oldest if there are too many.
+    /// Appends `instance`, evicting the oldest entry when full.
     #[must_use]
     pub fn with(mut self, instance: u64) -> Self {
         self.0.push(instance);
@@ -119,7 +119,7 @@ impl ConfigurationRemovals {
 
 impl DeviceConfiguration {
     /// # Errors
-    /// The id is not as IoT Hub demands.
+    /// Fails if `id` breaks IoT Hub's rules for configuration ids.
     pub fn check_id(id: &str) -> Result<(), InvalidDocument> {
         let is_allowed = |byte: u8| {
             byte.is_ascii_lowercase()
@@ -134,10 +134,10 @@ impl DeviceConfiguration {
         }
     }
 
-    /// Compiles a target condition for twins of this source; none if it is empty.
+    /// Compiles a target condition for twins of this source; `None` if it is empty.
     ///
     /// # Errors
-    /// It is no condition, or depends on something that changes with the configuration itself or with every connection.
+    /// Fails if the condition is invalid, or reads a field that the configuration itself or every connection changes.
     pub fn compile_condition(
         text: &str,
         source: Source,
@@ -169,11 +169,11 @@ impl DeviceConfiguration {
         }
     }
 
-    /// Its target condition.
+    /// Compiles the target condition.
     ///
     /// # Errors
-    /// As [`DeviceConfiguration::compile_condition`]; the condition is about devices and the content about modules, or
-    /// the reverse.
+    /// Fails like [`DeviceConfiguration::compile_condition`], or if the condition selects devices and the content is
+    /// for modules, or vice versa.
     pub fn condition(&self) -> Result<Option<Program>, InvalidDocument> {
         let source = if self.kind == ContentKind::Module {
             Source::Modules
@@ -188,10 +188,10 @@ impl DeviceConfiguration {
         }
     }
 
-    /// Its content as a patch of the desired properties; an empty one for a deployment.
+    /// Returns the content as a desired-properties patch, which is empty for a deployment.
     ///
     /// # Errors
-    /// The first rule or limit of twins that the content breaks.
+    /// Returns an error for the first rule or limit of twins that the content breaks.
     pub fn patch(&self, limits: &Limits) -> Result<Patch, InvalidDocument> {
         let unfit = |error: &dyn std::fmt::Display| {
             invalid(format!("no twin can hold the content: {error}"))
@@ -209,8 +209,8 @@ impl DeviceConfiguration {
         fits.map(|()| patch).map_err(|error| unfit(&error))
     }
 
-    /// The paths below the desired properties with their values, outer ones first. A key for the whole section stands
-    /// for each of its properties, so that others stay.
+    /// Returns the paths and values that the content sets, outermost first. A key for the whole section is expanded
+    /// into its properties, so that other properties are preserved.
     fn paths(&self) -> Result<Paths, InvalidDocument> {
         let (_, paths) = read_paths(&self.content)?;
         match paths.is_empty() {
@@ -223,7 +223,7 @@ impl DeviceConfiguration {
 /// Paths below the desired properties with their values, outer ones first.
 type Paths = Vec<(Vec<String>, Value)>;
 
-/// Whether a content has a key for the whole section, and its paths.
+/// Parses `content`, returning whether it has a key for the whole section, and the paths that it sets.
 fn read_paths(content: &str) -> Result<(bool, Paths), InvalidDocument> {
     let malformed = |error| invalid(format!("invalid content: {error}"));
     let entries: BTreeMap<String, &RawValue> = serde_json::from_str(content).map_err(malformed)?;
@@ -249,7 +249,7 @@ fn read_paths(content: &str) -> Result<(bool, Paths), InvalidDocument> {
             }
         }
     }
-    // A path has as many names as objects lie around its value, and those are built by recursion.
+    // Each path segment becomes a nested object, built recursively, so bound the depth.
     if paths.iter().any(|(path, _)| path.len() > 64) {
         return Err(invalid(
             "invalid content: a path must have at most 64 names",

@@ -14,17 +14,17 @@ const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// The limits of a hub's files, and what becomes of them. Times and counts have IoT Hub's defaults and ranges.
+/// File limits and lifecycle settings. Durations and counts use IoT Hub's defaults and ranges.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
 pub struct FileStoreSettings {
     pub max_file_size: ByteSize,
-    /// Of the files that the nodes hold. Each replica takes its partition's share.
+    /// Maximum total size of files stored on the nodes. Each replica holds its partition's share.
     pub max_total_size: ByteSize,
     /// Files are deleted this long after their commit; zero keeps them.
     #[serde(with = "duration")]
     pub max_age: Duration,
-    /// Unfinished ones.
+    /// Maximum unfinished uploads per device.
     pub max_uploads_per_device: u32,
     /// How long an upload's token is valid.
     #[serde(with = "duration")]

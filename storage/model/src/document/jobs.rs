@@ -6,18 +6,18 @@ use serde::{Deserialize, Serialize};
 use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
 use crate::configuration::InvalidConfiguration;
 
-/// The limits of a hub's jobs and configurations, and of the downloads to which jobs lead.
+/// Limits on a hub's jobs, configurations and job file downloads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
 pub struct JobSettings {
-    /// Those that are queued or running. Import and export jobs have the same limit apart.
+    /// Maximum queued or running jobs. Import and export jobs are counted separately against the same limit.
     pub max_active_jobs: u32,
     pub max_configurations: u32,
     /// How long a job and its records are kept after its end.
     pub job_history_seconds: u32,
     /// Downloads by link that one node serves at once.
     pub max_downloads: u32,
-    /// Of all these together at one node; 0 is no limit.
+    /// Combined download rate per node; 0 is unlimited.
     pub max_download_bytes_per_second: u64,
     /// The host in links, which must be an alias of the hub; empty for its name.
     pub link_host: String,

@@ -16,15 +16,15 @@ pub struct MqttSettings {
     pub plaintext: bool,
     pub max_profiles: u32,
     pub max_topic_bytes: u32,
-    /// Of one connection.
+    /// Per connection.
     pub max_subscriptions: u32,
-    /// Of one device.
+    /// Per device.
     pub max_retained_topics: u32,
-    /// Of one device.
+    /// Per device.
     pub max_retained_bytes: ByteSize,
     pub max_stream_sessions: u32,
     pub max_session_expiry_seconds: u32,
-    /// Of one gateway.
+    /// Per gateway.
     pub max_children: u32,
 }
 
@@ -71,7 +71,7 @@ impl SettingsSection for MqttSettings {
             ("max_profiles", self.max_profiles, 0..=1000),
             ("max_topic_bytes", self.max_topic_bytes, 1..=65_535),
             ("max_subscriptions", self.max_subscriptions, 0..=10_000),
-            // A device's deletion removes them in one entry.
+            // Bounded because deleting a device removes all its retained topics in one log entry.
             ("max_retained_topics", self.max_retained_topics, 0..=100_000),
             ("max_stream_sessions", self.max_stream_sessions, 0..=10_000),
             ("max_children", self.max_children, 0..=100_000),

@@ -19,13 +19,13 @@ pub trait SettingsSection:
     /// Checks the ranges of its settings.
     ///
     /// # Errors
-    /// The first setting that is out of range.
+    /// Returns an error for the first setting that is out of range.
     fn check(&self) -> Result<(), InvalidConfiguration>;
 
-    /// The section after the changes in a JSON object; `null` brings a default back.
+    /// Returns a copy with `changes` applied; `null` restores a default.
     ///
     /// # Errors
-    /// The first setting that is unknown or invalid.
+    /// Returns an error for the first setting that is unknown or invalid.
     fn changed(&self, changes: &Value) -> Result<Self, InvalidConfiguration> {
         let changed = merged(Self::NAME, self, changes)?;
         changed.check()?;

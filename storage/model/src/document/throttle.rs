@@ -17,7 +17,7 @@ pub enum ThrottleMode {
     Count,
 }
 
-/// The section `throttle` of the hub's settings. Zero is no limit. Limits are of all nodes together.
+/// The `throttle` section of the hub's settings. Limits are cluster-wide; zero is unlimited.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
 pub struct ThrottleSettings {
@@ -30,9 +30,9 @@ pub struct ThrottleSettings {
     pub queries_per_second: u32,
     pub messages_per_second: u32,
     pub jobs_per_second: u32,
-    /// Of each device or module.
+    /// Per device or module.
     pub device_telemetry_per_second: u32,
-    /// Reads and reports of each device or module.
+    /// Twin reads and reports per device or module.
     pub device_twins_per_second: u32,
     pub max_connections: u32,
     /// Telemetry messages from 00:00 UTC on.

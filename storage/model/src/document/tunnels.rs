@@ -15,7 +15,7 @@ const MIN_BYTES_PER_SECOND: u64 = 4096;
 pub struct TunnelSettings {
     /// Streams of the hub that are open or being opened; 0 turns the feature off.
     pub max_open: u32,
-    /// The same for one device and its modules.
+    /// Maximum streams per device, including its modules.
     pub max_per_device: u32,
     /// Requests for streams within one second.
     pub max_new_per_second: u32,

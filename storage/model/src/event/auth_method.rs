@@ -1,4 +1,4 @@
-//! How the sender of an event proved who it is.
+//! How the sender of an event authenticated.
 
 /// The owner of the credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
@@ -30,7 +30,7 @@ impl AuthMethod {
         Self { scope, kind }
     }
 
-    /// The JSON text that consumers of IoT Hub's events parse.
+    /// Returns the JSON text that consumers of IoT Hub's events parse.
     ///
     /// Source: IoT Hub developer guide, device-to-cloud messages, "Anti-spoofing properties".
     pub const fn json(self) -> &'static str {
@@ -56,7 +56,7 @@ impl AuthMethod {
         }
     }
 
-    /// Scope and kind as the record stores them. Codes are never reused.
+    /// Returns the stored codes of the scope and kind. Codes are never reused.
     pub(super) const fn codes(self) -> (u8, u8) {
         let scope = match self.scope {
             AuthScope::Hub => 0,

@@ -15,7 +15,7 @@ use super::record::{self, Record, RecordError};
 use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
 
-/// Why bytes are not a stored batch.
+/// The error returned when bytes are not a stored batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BatchError {
     #[error("batch header is cut off")]
@@ -30,14 +30,14 @@ pub enum BatchError {
     Record(#[from] RecordError),
 }
 
-/// Where a batch begins in its partition, and when the hub took it.
+/// A batch's position in its partition and its enqueue time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchHeader {
     /// The layout's version, [`Self::VERSION`] when written.
     pub version: u8,
     /// The sequence number of the first event; the others follow without gaps.
     pub base_sequence: SequenceNumber,
-    /// The moment at which the hub took the events: the same for all of a batch.
+    /// Shared by all events of the batch.
     pub enqueued_at: Timestamp,
     /// How many events the batch holds.
     pub count: u32,
@@ -91,7 +91,7 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// The sequence number after the batch's last event.
+    /// Returns the sequence number after the batch's last event.
     pub fn next_sequence(&self) -> SequenceNumber {
         SequenceNumber(
             self.base_sequence
@@ -105,12 +105,12 @@ impl BatchHeader {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredBatch {
     pub header: BatchHeader,
-    /// The records, one behind the other.
+    /// The concatenated records.
     pub records: Bytes,
 }
 
 impl StoredBatch {
-    /// The stored value: header, then records.
+    /// Returns the stored value: header, then records.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(BatchHeader::LEN + self.records.len());
         self.header.encode(&mut out);
@@ -125,7 +125,7 @@ impl StoredBatch {
         Ok(Self { header, records })
     }
 
-    /// The events in order. Ends after the first error; a count that differs from the header's is one.
+    /// Iterates over the events, stopping after the first error. A count that differs from the header's is an error.
     pub fn iter(&self) -> BatchRecords {
         BatchRecords {
             rest: self.records.clone(),
@@ -134,10 +134,10 @@ impl StoredBatch {
         }
     }
 
-    /// The events from a sequence number on; those before it are skipped without being read.
+    /// Returns the events from a sequence number on; those before it are skipped without being read.
     pub fn iter_from(&self, from: SequenceNumber) -> BatchRecords {
         let mut records = self.iter();
-        while records.next < from && records.pass_over() {}
+        while records.next < from && records.skip_record() {}
         records
     }
 }
@@ -160,9 +160,9 @@ pub struct BatchRecords {
 }
 
 impl BatchRecords {
-    /// Passes over one record by its length alone. `false`, and nothing passed, if there is none or it is
-    /// cut off: the next read says which.
-    fn pass_over(&mut self) -> bool {
+    /// Skips one record without decoding it. Returns `false` if it is missing or truncated; the next read reports
+    /// which.
+    fn skip_record(&mut self) -> bool {
         match record::frame_len(&self.rest) {
             Ok(length) if self.remaining > 0 => {
                 let _ = self.rest.split_to(length);

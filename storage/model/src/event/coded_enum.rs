@@ -17,14 +17,14 @@ macro_rules! coded_enum {
         impl $type {
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
-            /// The name that readers of events see.
+            /// Returns the name that readers of events see.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)*
                 }
             }
 
-            /// The stored code.
+            /// Returns the stored code.
             pub const fn code(self) -> u8 {
                 self as u8
             }

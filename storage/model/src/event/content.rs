@@ -9,15 +9,14 @@ use super::SystemProperty;
 pub struct Event {
     /// At most one of each; in the order in which they were sent.
     pub system: Vec<(SystemProperty, String)>,
-    /// The application's own, in the order in which they were sent. A key without `=` in an MQTT
-    /// property bag has no value.
+    /// Application properties, in the order sent. A key without `=` in an MQTT property bag has no value.
     pub properties: Vec<(String, Option<String>)>,
     pub body: Bytes,
 }
 
 impl Event {
-    /// The size that the message limit and metering count, in bytes: the body, the values of system
-    /// properties, and the names and values of application properties.
+    /// Returns the size that the message limit and metering count, in bytes: the body, the values of system properties,
+    /// and the names and values of application properties.
     ///
     /// Source: IoT Hub developer guide, "Create and read IoT Hub messages", message size.
     pub fn size(&self) -> usize {
@@ -30,7 +29,7 @@ impl Event {
         self.body.len() + system + properties
     }
 
-    /// The value of a system property, if the event has it.
+    /// Returns the value of a system property, if the event has it.
     pub fn system_property(&self, property: SystemProperty) -> Option<&str> {
         let found = self.system.iter().find(|(name, _)| *name == property);
         found.map(|(_, value)| value.as_str())

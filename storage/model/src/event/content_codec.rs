@@ -1,4 +1,4 @@
-//! Bincode of an event's content, for rows and calls that hold one by itself.
+//! Bincode encoding of a standalone event, for rows and RPCs.
 
 use bincode::de::{Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
@@ -47,7 +47,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn content_is_written_as_ever_and_reads_back() {
+    fn content_has_a_stable_encoding_and_reads_back() {
         let event = Event {
             system: vec![(SystemProperty::ContentType, "t".into())],
             properties: vec![("k".into(), Some("v".into())), ("n".into(), None)],

@@ -38,12 +38,12 @@ const VERSION: u8 = 1;
 const PREFIX: usize = 4;
 /// Length field and fixed header.
 const FIXED: usize = 34;
-/// Two ids and the byte between them.
+/// Two ids and a separator.
 const MAX_KEY: usize = 2 * MAX_ID_CHARS + 1;
-/// Separates device and module id in an identity key; it is in no id.
+/// Separates the device and module ids in an identity key. No id contains it.
 const KEY_SEPARATOR: u8 = 0;
 
-/// Why bytes are not a record.
+/// The error returned when bytes are not a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum RecordError {
     #[error("record is cut off")]
@@ -64,8 +64,8 @@ pub enum RecordError {
     TrailingBytes,
 }
 
-/// The form of an identity inside keys and records: the device id; for a module the device id, a zero
-/// byte and the module id. All modules of a device sort right behind it.
+/// Encodes an identity for keys and records: the device id, followed for a module by a zero byte and the module id.
+/// Modules therefore sort directly after their device.
 pub fn identity_key(identity: &Identity) -> Vec<u8> {
     let mut key = Vec::with_capacity(key_len(identity));
     key.extend_from_slice(identity.device.as_str().as_bytes());
@@ -100,10 +100,9 @@ pub struct Record {
 }
 
 impl Record {
-    /// Takes the first record off `bytes`; `None` when they are used up.
+    /// Splits the first record off `bytes`. Returns `None` if `bytes` is empty.
     ///
-    /// Checks every length and code of the header; the content behind the identity key is checked by
-    /// [`Self::event`]. On an error `bytes` are unchanged.
+    /// Validates only the header; [`Self::event`] validates the content. On error, `bytes` is unchanged.
     pub fn split(bytes: &mut Bytes) -> Result<Option<Self>, RecordError> {
         if bytes.is_empty() {
             return Ok(None);
@@ -145,17 +144,17 @@ impl Record {
         })
     }
 
-    /// The record's bytes, the length in front included, as [`encode_record`] wrote them.
+    /// Returns the record's bytes, the length in front included, as [`encode_record`] wrote them.
     pub fn raw(&self) -> &Bytes {
         &self.raw
     }
 
-    /// The sender, as in [`identity_key`]. Not yet checked to be an identity.
+    /// Returns the sender's [`identity_key`], unvalidated.
     pub fn identity_key(&self) -> &[u8] {
         self.raw.get(FIXED..self.key_end).unwrap_or_default()
     }
 
-    /// The sender. Fails with [`RecordError::InvalidIdentity`].
+    /// Returns the sender. Fails with [`RecordError::InvalidIdentity`].
     pub fn identity(&self) -> Result<Identity, RecordError> {
         let invalid = RecordError::InvalidIdentity;
         let key = std::str::from_utf8(self.identity_key()).map_err(|_| invalid)?;
@@ -171,12 +170,12 @@ impl Record {
         Ok(Identity { device, module })
     }
 
-    /// The sender's session; 0 if there was none.
+    /// Returns the sender's session; 0 if there was none.
     pub fn epoch(&self) -> ConnectionEpoch {
         self.epoch
     }
 
-    /// The number of the event in the sender's session.
+    /// Returns the number of the event in the sender's session.
     pub fn sequence(&self) -> u64 {
         self.sequence
     }
@@ -193,7 +192,7 @@ impl Record {
         self.source
     }
 
-    /// The value of the event's first system property, if it is this one. Allocates nothing.
+    /// Returns the value of the event's first system property, if it is this one. Allocates nothing.
     pub(crate) fn first_system_property(&self, property: SystemProperty) -> Option<&[u8]> {
         let mut rest = self.raw.get(self.key_end..)?;
         if take_varint(&mut rest).ok()? == 0 || read_array(&mut rest).ok()? != [property.code()] {
@@ -203,7 +202,7 @@ impl Record {
         rest.get(..usize::try_from(length).ok()?)
     }
 
-    /// The event's content. The body shares the record's buffer.
+    /// Returns the event's content. The body shares the record's buffer.
     pub fn event(&self) -> Result<Event, RecordError> {
         let mut rest = self.raw.get(self.key_end..).ok_or(RecordError::Truncated)?;
         let count = take_count(&mut rest)?;
@@ -235,7 +234,7 @@ impl Record {
     }
 }
 
-/// The length of the first record of `bytes`, its length field included, if the record is complete.
+/// Returns the length of the first record of `bytes`, its length field included, if the record is complete.
 pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, RecordError> {
     let mut rest = bytes;
     let length = u32::from_le_bytes(read_array(&mut rest)?) as usize;
@@ -258,8 +257,7 @@ fn take_varint(rest: &mut &[u8]) -> Result<u64, RecordError> {
     Ok(value)
 }
 
-/// A number of properties. Each takes two bytes at least, so a count that can't be true is refused
-/// before memory is set aside for it.
+/// Reads a property count. Each property takes at least two bytes, so impossible counts fail before allocating.
 fn take_count(rest: &mut &[u8]) -> Result<usize, RecordError> {
     let count = usize::try_from(take_varint(rest)?).map_err(|_| RecordError::InvalidLength)?;
     if count > rest.len() / 2 {
@@ -295,7 +293,7 @@ impl std::fmt::Debug for Record {
 impl TryFrom<Bytes> for Record {
     type Error = RecordError;
 
-    /// Exactly one record.
+    /// Decodes exactly one record.
     fn try_from(mut bytes: Bytes) -> Result<Self, Self::Error> {
         let record = Self::split(&mut bytes)?.ok_or(RecordError::Truncated)?;
         if bytes.is_empty() {

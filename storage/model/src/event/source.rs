@@ -18,7 +18,7 @@ coded_enum! {
     DigitalTwinChange = 4, "digitalTwinChangeEvents";
     /// A job on a device made progress.
     DeviceJobLifecycle = 5, "deviceJobLifecycleEvents";
-    /// A device stream began or ended. Roost's own.
+    /// A device stream began or ended. A Roost extension.
     DeviceStream = 6, "deviceStreamEvents";
 }
 

@@ -1,4 +1,4 @@
-//! Which kinds of events.
+//! Sets of event sources.
 
 use std::fmt;
 

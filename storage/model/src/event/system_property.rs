@@ -1,4 +1,4 @@
-//! The properties of an event that have a meaning of their own.
+//! System properties of events.
 
 use super::coded_enum::coded_enum;
 
@@ -36,7 +36,7 @@ coded_enum! {
 }
 
 impl SystemProperty {
-    /// Whether a device may set it on an event it sends. An edge refuses or drops the others.
+    /// Returns whether a device may set it on an event it sends. An edge refuses or drops the others.
     pub const fn is_device_settable(self) -> bool {
         !matches!(self, Self::DataSchema | Self::MqttDelivery)
     }

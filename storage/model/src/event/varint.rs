@@ -13,14 +13,14 @@ pub(crate) fn put(out: &mut impl BufMut, mut value: u64) {
     out.put_u8(value as u8);
 }
 
-/// How many bytes [`put`] writes.
+/// Returns how many bytes [`put`] writes.
 pub(crate) const fn len(value: u64) -> usize {
     let bits = 64 - (value | 1).leading_zeros();
     bits.div_ceil(7) as usize
 }
 
-/// The number at the front of `bytes` and how many bytes it took; `None` if it is cut off, does not
-/// fit or is not in its shortest form (so that equal records have equal bytes).
+/// Decodes a varint, returning its value and length. Returns `None` if it is truncated, overflows or is not in its
+/// shortest form (so that equal records have equal bytes).
 pub(crate) fn get(bytes: &[u8]) -> Option<(u64, usize)> {
     let mut value = 0u64;
     for (index, &byte) in bytes.iter().take(MAX_BYTES).enumerate() {

@@ -10,11 +10,11 @@ use thiserror::Error;
 
 use crate::id::PartitionId;
 
-/// The id of an upload: random, so that no restored or recreated hub gives it again. Written as 32 hex digits.
+/// An upload id, written as 32 hex digits. Random, so that a restored or recreated hub never reuses one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct UploadId([u8; 16]);
 
-/// Names bytes that never change.
+/// Identifies immutable file content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct FileContent {
     pub upload: UploadId,
@@ -29,11 +29,11 @@ pub struct FileContent {
 pub struct UploadToken {
     pub partition: PartitionId,
     pub upload: UploadId,
-    /// The id stands in logs and in the names of folders; this does not.
+    /// Unlike the upload id, never appears in logs or folder names.
     pub secret: [u8; 16],
 }
 
-/// A text is not the id or the token of an upload.
+/// A malformed upload id or token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the hub has issued no upload with this id or token")]
 pub struct InvalidUploadId;
@@ -74,7 +74,7 @@ impl FileContent {
     /// The length of [`FileContent::to_bytes`].
     pub const LEN: usize = 56;
 
-    /// Upload, manifest and size (big-endian), one after the other.
+    /// Concatenates the upload id, manifest hash and big-endian size.
     pub fn to_bytes(&self) -> Vec<u8> {
         [&self.upload.0[..], &self.manifest, &self.size.to_be_bytes()].concat()
     }
@@ -107,7 +107,7 @@ impl fmt::Display for UploadToken {
     }
 }
 
-/// Leaves out the secret.
+/// Omits the secret.
 impl fmt::Debug for UploadToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "UploadToken({})", self.upload)

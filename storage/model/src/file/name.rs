@@ -24,7 +24,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct FileName(String);
 
-/// Why a text cannot name a file.
+/// An invalid file name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidFileName {
     #[error("the file name is empty")]
@@ -37,14 +37,14 @@ pub enum InvalidFileName {
     Control,
     #[error("the file name must not begin or end with a slash")]
     Absolute,
-    /// Clients resolve them before they send a URL, and so would a file system.
+    /// Refused because HTTP clients and file systems resolve `.` and `..`.
     #[error("the file name must not contain the segments . and ..")]
     DotSegment,
 }
 
 impl FileName {
     /// # Errors
-    /// The first rule that the text breaks.
+    /// Returns an error for the first rule that the text breaks.
     pub fn parse(text: &str) -> Result<Self, InvalidFileName> {
         let length = text.chars().count();
         let is_dots = |segment| matches!(segment, "." | "..");
@@ -52,17 +52,17 @@ impl FileName {
             0 => Err(InvalidFileName::Empty),
             _ if length > MAX_FILE_NAME_CHARS => Err(InvalidFileName::TooLong(length)),
             _ if text.contains(char::is_control) => Err(InvalidFileName::Control),
-            // The router takes `a/` for `a`.
+            // The router treats `a/` as `a`.
             _ if text.starts_with('/') || text.ends_with('/') => Err(InvalidFileName::Absolute),
             _ if text.split(['/', '\\']).any(is_dots) => Err(InvalidFileName::DotSegment),
             _ => Ok(Self(text.to_owned())),
         }
     }
 
-    /// The name of the file for which a device asks as `blobName`. As in a URL, `./` stands for nothing.
+    /// Returns the file name for a device's `blobName`. As in a URL, `.` segments are dropped.
     ///
     /// # Errors
-    /// As [`FileName::parse`].
+    /// Same as [`FileName::parse`].
     pub fn of_device(device: &DeviceId, blob_name: &str) -> Result<Self, InvalidFileName> {
         let segments = blob_name.split('/').filter(|segment| *segment != ".");
         match Vec::from_iter(segments).join("/") {
@@ -75,22 +75,22 @@ impl FileName {
         &self.0
     }
 
-    /// The partition that has the file: that of the device which its first segment names.
+    /// Returns the file's partition, which is that of the device named by the first segment.
     pub fn partition(&self, count: u16) -> PartitionId {
         Self::partition_of_folder(self.0.split('/').next().unwrap_or_default(), count)
     }
 
-    /// The partition of all names with this first segment.
+    /// Returns the partition of all names with this first segment.
     pub fn partition_of_folder(folder: &str, count: u16) -> PartitionId {
         DeviceId::parse(folder).map_or(PartitionId(0), |device| partition_of(&device, count))
     }
 
-    /// The name as the path of a URL.
+    /// Returns the name as the path of a URL.
     pub fn encoded(&self) -> String {
         utf8_percent_encode(&self.0, ESCAPED).to_string()
     }
 
-    /// The URL under which a hub serves the file.
+    /// Returns the URL under which a hub serves the file.
     pub fn url(&self, hub: &HubName) -> String {
         format!("https://{hub}/{CONTAINER}/{}", self.encoded())
     }

@@ -19,7 +19,6 @@ pub struct FileNotification {
     pub modified_at: Timestamp,
     pub enqueued_at: Timestamp,
     pub expires_at: Timestamp,
-    /// How often it was locked.
     pub delivery_count: u8,
     pub lock: Option<Lock>,
 }
@@ -28,17 +27,17 @@ impl FileNotification {
     /// The content type of its body.
     pub const CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.filenotification.json";
 
-    /// Whether a receiver holds it.
+    /// Returns whether a receiver holds it.
     pub fn is_locked(&self, at: Timestamp) -> bool {
         self.lock.is_some_and(|lock| lock.is_valid(at))
     }
 
-    /// Whether it is never delivered again.
+    /// Returns whether the notification is unlocked and has expired or reached `max_deliveries`.
     pub fn is_spent(&self, at: Timestamp, max_deliveries: u8) -> bool {
         !self.is_locked(at) && (self.expires_at <= at || self.delivery_count >= max_deliveries)
     }
 
-    /// Its body.
+    /// Returns the message body.
     pub fn to_json(&self, hub: &HubName) -> Value {
         let (uri, name) = match &self.object {
             Some(object) => (object.url.clone(), object.key.as_str()),

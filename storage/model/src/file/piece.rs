@@ -13,7 +13,7 @@ pub enum FilePiece {
     /// The next bytes of the content's export.
     Bytes(Bytes),
     End,
-    /// No node could give the rest, for this reason.
+    /// No node could supply the remaining bytes. Holds the reason.
     Unreadable(String),
 }
 

@@ -48,7 +48,7 @@ pub enum FileRefusal {
 }
 
 impl FileRefusal {
-    /// Its code on IoT Hub's own paths; none for [`FileRefusal::NotFound`], which is HTTP's plain 404.
+    /// Returns the IoT Hub error code, or `None` for [`FileRefusal::NotFound`], which is a plain HTTP 404.
     pub const fn code(self) -> Option<ErrorCode> {
         Some(match self {
             Self::DeviceNotFound => ErrorCode::DeviceNotFound,

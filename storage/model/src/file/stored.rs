@@ -9,7 +9,7 @@ use crate::etag::ETag;
 use crate::id::DeviceId;
 use crate::time::Timestamp;
 
-/// Stores take keys of 1,024 bytes; the rest is for the endpoint's prefix and a suffix.
+/// Object stores allow 1,024-byte keys; this leaves room for the endpoint's prefix and a suffix.
 const MAX_KEY_BYTES: usize = 768;
 
 /// A file of a hub.
@@ -21,7 +21,7 @@ pub struct StoredFile {
     pub etag: ETag,
     pub modified_at: Timestamp,
     pub headers: FileHeaders,
-    /// The device that has uploaded it; none for a file of a back end.
+    /// The device that has uploaded it; `None` for a file of a back end.
     pub device: Option<DeviceId>,
     /// Its copy in an object store. Once there is one, the nodes drop their bytes.
     pub object: Option<ObjectRef>,
@@ -29,7 +29,7 @@ pub struct StoredFile {
     pub withholds_notification: bool,
 }
 
-/// What the writer has said about a file.
+/// Metadata supplied by the uploader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct FileHeaders {
     pub content_type: Option<String>,
@@ -45,7 +45,7 @@ pub struct FileHeaders {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ObjectRef {
     pub endpoint: String,
-    /// Below the endpoint's own prefix.
+    /// Relative to the endpoint's prefix.
     pub key: String,
     /// Without credentials.
     pub url: String,
@@ -56,7 +56,7 @@ pub struct ObjectRef {
 pub enum FileCondition {
     #[default]
     None,
-    /// `If-None-Match: *`. A file of the same upload does not count: clients repeat a request whose answer was lost.
+    /// `If-None-Match: *`. Ignores a file from the same upload, because clients retry after a lost response.
     Absent,
     /// `If-Match: *`.
     Present,
@@ -68,21 +68,21 @@ pub enum FileCondition {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct FileTotals {
     pub files: u64,
-    /// Of the files that the nodes hold, each counted once.
+    /// Size of the files stored on the nodes, not counting replication.
     pub local_bytes: u64,
-    /// Of the files that are in an object store.
+    /// Size of the files in an object store.
     pub object_bytes: u64,
     pub open_uploads: u64,
-    /// Devices' files that an object store would get.
+    /// Device files not yet copied to an object store.
     pub uncopied_files: u64,
-    /// Those of them whose notification waits for the copy.
+    /// Uncopied files whose notification is waiting for the copy.
     pub withheld_notifications: u64,
     pub notifications: u64,
 }
 
 impl StoredFile {
-    /// The keys to try in an object store, in which nothing is ever replaced: the file's name if it can be a key, and
-    /// then one that no other content has, such as `cam-1/log-{id}.txt`.
+    /// Returns the object keys to try, since objects are never overwritten: the file name, if it is short enough, and a
+    /// fallback unique to this content, such as `cam-1/log-{id}.txt`.
     pub fn object_keys(&self) -> (Option<String>, String) {
         let segments = self.name.as_str().split('/').filter(|one| !one.is_empty());
         let plain = Vec::from_iter(segments).join("/");
@@ -103,7 +103,7 @@ impl StoredFile {
 }
 
 impl FileHeaders {
-    /// The bytes of its texts.
+    /// Returns the total length of the strings, in bytes.
     pub fn size(&self) -> usize {
         let texts = [&self.content_type, &self.content_encoding];
         let metadata = self.metadata.iter().flat_map(|(name, value)| [name, value]);
@@ -117,7 +117,7 @@ impl FileHeaders {
 }
 
 impl FileCondition {
-    /// Whether `writer` may replace `current`.
+    /// Returns whether `writer` may replace `current`.
     pub fn allows(self, current: Option<&StoredFile>, writer: Option<UploadId>) -> bool {
         match self {
             Self::None => true,

@@ -6,20 +6,20 @@ use super::{FileContent, FileName, UploadId};
 use crate::id::{DeviceId, Generation};
 use crate::time::Timestamp;
 
-/// An upload. It is remembered until it expires, so that a repeated request gets the same answer.
+/// An upload. Kept until it expires, so that retries are idempotent.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Upload {
     pub id: UploadId,
     /// The secret of its [token](super::UploadToken).
     pub secret: [u8; 16],
     pub name: FileName,
-    /// None for a file that a back end stores; its commit finishes the upload.
+    /// `None` for a file that a back end stores; its commit finishes the upload.
     pub uploader: Option<Uploader>,
     /// The first moment at which its token is refused.
     pub expires_at: Timestamp,
-    /// What it has committed last.
+    /// The most recently committed content.
     pub content: Option<FileContent>,
-    /// A finished upload writes no more.
+    /// A finished upload accepts no more writes.
     pub is_finished: bool,
 }
 
@@ -30,7 +30,7 @@ pub struct Uploader {
     pub generation: Generation,
 }
 
-/// Leaves out the secret.
+/// Omits the secret.
 impl std::fmt::Debug for Upload {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Upload({}, {})", self.id, self.name)

@@ -2,12 +2,12 @@
 
 use thiserror::Error;
 
-/// A text that should have been a decimal number and is not, or does not fit its type.
+/// A malformed or out-of-range decimal number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not a decimal number in range")]
 pub struct InvalidNumber;
 
-/// A number in a type of its own: `Copy`, ordered, displayed and parsed as plain decimal digits.
+/// Declares a numeric newtype that is `Copy`, ordered, and displayed and parsed in decimal.
 macro_rules! number_type {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
         $(#[$doc])*
@@ -19,7 +19,6 @@ macro_rules! number_type {
         pub struct $name(pub $inner);
 
         impl $name {
-            /// The bare number.
             pub const fn get(self) -> $inner {
                 self.0
             }
@@ -51,7 +50,7 @@ number_type! {
     NodeId(u64)
 }
 number_type! {
-    /// A scale unit: the partitions of one hub.
+    /// The id of a hub, which stored data calls a scale unit.
     UnitId(u16)
 }
 number_type! {

@@ -8,7 +8,7 @@ use thiserror::Error;
 use super::bincode_as_text;
 use crate::limits::MAX_ID_CHARS;
 
-/// Why a text is not a device or module id.
+/// The error returned when a string is not a device or module id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidId {
     #[error("an id must not be empty")]
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_outside_the_alphabet_is_refused_with_its_place() {
+    fn anything_outside_the_alphabet_is_refused_with_its_position() {
         for bad in [
             '/',
             '\\',

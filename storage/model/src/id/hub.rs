@@ -9,7 +9,7 @@ use thiserror::Error;
 use super::bincode_as_text;
 use crate::limits::MAX_HOST_CHARS;
 
-/// Why a text is not a hub's host name.
+/// The error returned when a string is not a hub's host name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidHubName {
     #[error("a host name must not be empty")]
@@ -51,17 +51,17 @@ impl HubName {
         Ok(Self(text.to_ascii_lowercase().into()))
     }
 
-    /// The whole host name, in lower case.
+    /// Returns the whole host name, in lower case.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The first label: the hub's short name (`hubName` of events, Event Hubs entity).
+    /// Returns the first label: the hub's short name (`hubName` of events, Event Hubs entity).
     pub fn short(&self) -> &str {
         self.0.split('.').next().unwrap_or(&self.0)
     }
 
-    /// The name of the hub's event stream: the Event Hubs entity that connection strings name.
+    /// Returns the name of the hub's event stream: the Event Hubs entity that connection strings name.
     pub fn event_stream(&self) -> &str {
         match self.0.parse::<IpAddr>() {
             Ok(_) => "roost",
@@ -69,7 +69,7 @@ impl HubName {
         }
     }
 
-    /// Whether a host as a client wrote it (any case, optional `:port`) is this hub.
+    /// Returns whether a host as a client wrote it (any case, optional `:port`) is this hub.
     pub fn matches(&self, host: &str) -> bool {
         let name = match host.split_once(':') {
             None => host,

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use super::{DeviceId, InvalidId, ModuleId};
 
-/// Why no new identity gets an id that older ones may have.
+/// An id that is allowed for existing identities but not for new ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
     "a new id cannot have {character:?}, which no MQTT topic may have (at position {position}): take another character"
@@ -27,7 +27,6 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The device itself.
     pub fn device(device: DeviceId) -> Self {
         Self {
             device,
@@ -35,7 +34,6 @@ impl Identity {
         }
     }
 
-    /// A module of a device.
     pub fn module(device: DeviceId, module: ModuleId) -> Self {
         Self {
             device,
@@ -47,15 +45,14 @@ impl Identity {
         self.module.is_some()
     }
 
-    /// Checks the id of an identity that is about to be created: `+` and `#` are wildcards in MQTT, so that nothing
-    /// can be sent to or by its name (MQTT 3.1.1, 4.7.1). To be asked where requests are checked, before anything is
-    /// proposed, and only when there is no such identity yet: those that earlier releases took stay as they are. Of a
-    /// module only its own id counts.
+    /// Checks that a new identity's id has no `+` or `#`, which are wildcards and cannot appear in topic names (MQTT
+    /// 3.1.1, 4.7.1). For a module, checks only the module id. Call this before proposing, and only if the identity
+    /// does not exist, so that identities created by earlier releases keep working.
     ///
     /// Source: IoT Hub developer guide, identity registry, "Device identity properties".
     ///
     /// # Errors
-    /// The first such character.
+    /// Returns an error for the first such character.
     pub fn check_new(&self) -> Result<(), NoNewId> {
         let id = match &self.module {
             Some(module) => module.as_str(),
@@ -73,8 +70,8 @@ impl Identity {
         }
     }
 
-    /// The decoded path below the host that a shared access signature must cover:
-    /// `devices/{id}` or `devices/{id}/modules/{id}`.
+    /// Returns the decoded path below the host that a shared access signature must cover: `devices/{id}` or
+    /// `devices/{id}/modules/{id}`.
     pub fn resource(&self) -> Vec<&str> {
         let mut segments = vec!["devices", self.device.as_str()];
         if let Some(module) = &self.module {
@@ -139,7 +136,7 @@ mod tests {
         };
         assert_eq!(check("a+b"), refused('+', 1));
         assert_eq!(check("dev/#"), refused('#', 0));
-        // The device is there already.
+        // The device already exists.
         assert_eq!(check("a+b/mod"), Ok(()));
         assert_eq!(check("azAZ09-.%_*?!(),:=@$';"), Ok(()));
     }

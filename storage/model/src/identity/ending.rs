@@ -1,4 +1,4 @@
-//! How sessions come to their end.
+//! Reasons for the end of a session.
 
 use crate::id::NodeId;
 
@@ -9,9 +9,9 @@ pub enum DetachReason {
     Clean,
     /// The connection broke.
     Lost,
-    /// The credential ran out.
+    /// The credential expired.
     Expired,
-    /// The hub took the right to be connected away.
+    /// The hub revoked the session's authorization.
     Revoked,
     /// The node that held the connection is gone.
     NodeLost,
@@ -20,14 +20,14 @@ pub enum DetachReason {
 }
 
 impl DetachReason {
-    /// Whether the device left without a goodbye.
+    /// Returns whether the disconnect was unexpected, so that the will is published.
     ///
-    /// Source: MQTT 3.1.1, 3.1.2.5; a device that the hub cuts does not speak again.
+    /// Source: MQTT 3.1.1, 3.1.2.5. A device that the hub disconnects may publish nothing more, including its will.
     pub const fn publishes_will(self) -> bool {
         matches!(self, Self::Lost | Self::NodeLost | Self::GraceExpired)
     }
 
-    /// How documents write it.
+    /// Returns the name used in JSON.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Clean => "clean",

@@ -37,7 +37,7 @@ fn sample() -> IdentityRecord {
     }
 }
 
-/// The bytes behind the version. A change of these bytes is a new version of the layout, not a new expectation.
+/// Returns the encoding after the version byte. Never edit it: a layout change needs a new version.
 fn golden() -> Vec<u8> {
     let mut golden = Vec::new();
     golden.extend(b"\x04dev1\x01\x03mod"); // identity
@@ -78,7 +78,7 @@ fn a_record_of_version_1_names_no_model() {
 }
 
 #[test]
-fn the_ways_to_authenticate_keep_their_place_in_version_1() {
+fn authentication_discriminants_are_stable() {
     let thumbprints = Thumbprints {
         primary: None,
         secondary: Some("AB".into()),

@@ -1,4 +1,4 @@
-//! A job's row in the catalog: its phase, and the changes that people ask for.
+//! A job's catalog row: its phase, and pausing, resuming and cancelling.
 
 use bincode::{Decode, Encode};
 
@@ -27,9 +27,9 @@ pub struct Job {
     /// The index of the present wave.
     pub wave: u32,
     pub soak_until: Option<Timestamp>,
-    /// By partition; empty for a job without a rollout, which has no limit.
+    /// How many targets each partition may start. Empty, meaning unlimited, without a rollout.
     pub allowances: Vec<u64>,
-    /// The time up to which the rate is used up, in microseconds.
+    /// The time up to which the rate limit's budget is consumed, in microseconds.
     pub(super) paced_until: u64,
     /// The counts at the last resume, from which failures are counted.
     pub(super) baseline: JobCounts,
@@ -38,7 +38,7 @@ pub struct Job {
 /// The order of variants is the encoding: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobPhase {
-    /// Its start time has not come. No partition knows it.
+    /// Waiting for its start time; not yet sent to the partitions.
     Queued,
     Running,
     /// The partitions end their unfinished targets.
@@ -51,7 +51,7 @@ pub enum JobPhase {
 pub enum JobEnd {
     /// Every target has an outcome, good or bad.
     Completed,
-    /// The time limit has come.
+    /// The time limit was reached.
     Expired,
     Cancelled,
     /// Too many targets have failed.
@@ -71,7 +71,7 @@ pub enum RolloutState {
 }
 
 impl Job {
-    /// A queued job. `partitions` is none unless it has a rollout.
+    /// Creates a queued job. `partitions` is `Some` only for a rollout.
     pub fn new(
         id: JobId,
         number: u64,
@@ -102,7 +102,7 @@ impl Job {
         matches!(self.phase, JobPhase::Ended(_))
     }
 
-    /// Its `status`, in the values that SDKs know.
+    /// Returns the `status` string that SDKs expect.
     pub fn status(&self) -> &'static str {
         match self.phase {
             JobPhase::Queued => "queued",
@@ -126,7 +126,7 @@ impl Job {
         }
     }
 
-    /// What a partition is to do; none before the job's start and after its end.
+    /// Returns the directive for `partition`, or `None` before the job starts and after it ends.
     pub fn directive(&self, partition: PartitionId) -> Option<Directive> {
         let mode = match self.phase {
             JobPhase::Running if self.is_paused => ShareMode::Hold,
@@ -157,10 +157,10 @@ impl Job {
         })
     }
 
-    /// Lets no further target start. A job that is paused already keeps its reason.
+    /// Stops new targets from starting. An already paused job keeps its reason.
     ///
     /// # Errors
-    /// The job has ended.
+    /// Fails if the job has ended.
     pub fn pause(&mut self, reason: impl Into<String>) -> Result<(), InvalidJob> {
         self.require_open("paused")?;
         if !self.is_paused {
@@ -171,10 +171,10 @@ impl Job {
         Ok(())
     }
 
-    /// Goes on, and counts failures anew from `counts`.
+    /// Resumes the job, with `counts` as the new baseline for the abort threshold.
     ///
     /// # Errors
-    /// The job has ended.
+    /// Fails if the job has ended.
     pub fn resume(&mut self, counts: JobCounts) -> Result<(), InvalidJob> {
         self.require_open("resumed")?;
         if self.is_paused {
@@ -184,7 +184,7 @@ impl Job {
         Ok(())
     }
 
-    /// Cancels it. A job that has ended stays as it is.
+    /// Cancels the job. A no-op if it is ending or has ended.
     pub fn cancel(&mut self, at: Timestamp) {
         match self.phase {
             JobPhase::Queued => self.end(JobPhase::Ended(JobEnd::Cancelled), at),

@@ -1,4 +1,4 @@
-//! The refusal of a job.
+//! Job validation errors.
 
 /// Why a job is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -26,7 +26,7 @@ pub struct JobFile {
     pub sha256: [u8; 32],
 }
 
-/// What a target gets for a file.
+/// The download link sent to a target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FileLink {
     pub url: String,
@@ -80,7 +80,7 @@ impl LinkToken {
             == 0
     }
 
-    /// The link to `file`, which must be the one that the token names.
+    /// Returns the link to `file`, which must be the one that the token names.
     pub fn link(&self, hub: &HubName, file: &JobFile) -> FileLink {
         FileLink {
             url: format!("https://{hub}/{CONTAINER}/d/{self}"),
@@ -135,7 +135,7 @@ impl FromStr for LinkToken {
     }
 }
 
-/// The distinct names in the placeholders of a JSON text, in order.
+/// Returns the distinct names in the placeholders of a JSON text, in order.
 pub fn named_files(json: &str) -> Vec<String> {
     let mut names = Vec::from_iter(placeholders(json).map(|(_, name)| name));
     names.sort();
@@ -143,7 +143,7 @@ pub fn named_files(json: &str) -> Vec<String> {
     names
 }
 
-/// The JSON text with each placeholder replaced by its link. Everything else stays to the byte.
+/// Replaces each placeholder in `json` with its link, preserving all other bytes.
 pub fn with_links(json: &str, link: impl Fn(&str) -> Option<FileLink>) -> String {
     let (mut filled, mut copied) = (String::new(), 0);
     for (range, name) in placeholders(json) {
@@ -155,7 +155,7 @@ pub fn with_links(json: &str, link: impl Fn(&str) -> Option<FileLink>) -> String
     filled + &json[copied..]
 }
 
-/// The strings that are values and have the form `${file:NAME}`, however they are escaped.
+/// Returns the strings that are values and have the form `${file:NAME}`, however they are escaped.
 fn placeholders(json: &str) -> impl Iterator<Item = (Range<usize>, String)> {
     let mut at = 0;
     let strings = std::iter::from_fn(move || {

@@ -1,4 +1,4 @@
-//! What a job has done to one target.
+//! Per-target job records.
 
 use bincode::{Decode, Encode};
 use serde_json::{Value, json};
@@ -11,10 +11,10 @@ use crate::time::Timestamp;
 /// The record of one target, as `devices.jobs` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TargetRecord {
-    /// Grows with every change, and fences the next one.
+    /// Incremented on every change, for compare-and-swap.
     pub version: u32,
     pub kind: JobKind,
-    /// Of the identity when it was selected. One that is created again is another target.
+    /// The identity's generation when selected. A recreated identity is a different target.
     pub generation: Generation,
     pub state: TargetState,
     pub attempts: u8,
@@ -23,7 +23,7 @@ pub struct TargetRecord {
     pub created_at: Timestamp,
     pub started_at: Option<Timestamp>,
     pub updated_at: Timestamp,
-    /// Of the last attempt.
+    /// The response to the last attempt.
     pub response: Option<MethodResponse>,
     pub error: Option<TargetError>,
 }
@@ -45,7 +45,7 @@ pub enum TargetState {
     /// An attempt has failed, and another one is allowed.
     Retrying {
         not_before: Timestamp,
-        /// When the leader looks at it again, unless its device connects earlier.
+        /// When the leader next checks the target, unless the device connects first.
         due: Timestamp,
         /// It fails if it has not started by then.
         deadline: Timestamp,
@@ -58,7 +58,7 @@ pub enum TargetState {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MethodResponse {
     pub status: i32,
-    /// JSON, or its beginning.
+    /// JSON, possibly truncated.
     pub payload: String,
     pub is_cut: bool,
 }
@@ -91,7 +91,7 @@ impl TargetState {
         matches!(self, Self::Completed | Self::Failed | Self::Canceled)
     }
 
-    /// When a running target needs the leader's attention.
+    /// Returns when a running target needs the leader's attention.
     pub fn due(self) -> Option<Timestamp> {
         match self {
             Self::Calling { .. } => Some(Timestamp::MAX),
@@ -101,7 +101,7 @@ impl TargetState {
         }
     }
 
-    /// Its `status`.
+    /// Returns the `status` string.
     pub fn name(self) -> &'static str {
         match self {
             Self::Pending => "pending",
@@ -124,7 +124,7 @@ impl MethodResponse {
         }
     }
 
-    /// A payload that is cut, or is no JSON, becomes a string.
+    /// Converts to JSON. A truncated or non-JSON payload becomes a string.
     fn to_json(&self) -> Value {
         let payload = match self.payload.as_str() {
             "" => Value::Null,
@@ -147,7 +147,7 @@ impl TargetError {
         }
     }
 
-    /// For an identity that does not exist in the generation that was selected.
+    /// Creates the error for a target that no longer exists in the selected generation.
     pub fn not_found() -> Self {
         Self::new(
             TargetFault::DeviceNotFound,

@@ -1,4 +1,4 @@
-//! The rules by which a job proceeds carefully: its pace, its waves, what counts as success, and when it stops.
+//! Rollout settings: rate, waves, success conditions and abort threshold.
 
 use std::time::Duration;
 
@@ -24,10 +24,10 @@ const WHOLE: u32 = 10_000;
 pub struct Rollout {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_per_minute: Option<u32>,
-    /// Running totals. None is one wave of all.
+    /// Cumulative target counts. Empty means a single wave.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waves: Vec<Wave>,
-    /// Between the end of a wave and the next one.
+    /// The delay between waves.
     pub soak_seconds: u32,
     /// Whether the rollout pauses after each wave.
     pub manual: bool,
@@ -64,9 +64,9 @@ pub enum Wave {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, Encode, Decode)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Abort {
-    /// It trips when more than this share of the ended targets have failed…
+    /// Triggers when more than this percentage of the finished targets have failed.
     pub failed_percent: f64,
-    /// …and at least so many have ended, or a whole wave has.
+    /// Minimum number of finished targets before triggering, unless a whole wave has finished.
     #[serde(default = "Abort::default_min_devices")]
     pub min_devices: u64,
     #[serde(default)]
@@ -111,7 +111,7 @@ impl Default for Rollout {
 }
 
 impl Rollout {
-    /// How many of `total` targets may have started in the wave with this index; `u64::MAX` in the last one.
+    /// Returns how many of `total` targets may have started in the wave with this index; `u64::MAX` in the last one.
     pub fn wave_limit(&self, index: usize, total: u64) -> u64 {
         match self.waves.get(index) {
             None | Some(Wave::Share(WHOLE)) => u64::MAX,
@@ -122,7 +122,7 @@ impl Rollout {
         }
     }
 
-    /// The running totals of the waves that `total` targets would fill.
+    /// Returns the running totals of the waves that `total` targets would fill.
     pub fn wave_sizes(&self, total: u64) -> Vec<u64> {
         let mut sizes: Vec<u64> = Vec::new();
         for index in 0..self.waves.len().max(1) {
@@ -139,7 +139,7 @@ impl Rollout {
     /// Compiles `succeedWhen` and `failWhen` for twins of this source.
     ///
     /// # Errors
-    /// One is no condition.
+    /// Fails if either condition is invalid.
     pub fn conditions(&self, source: Source) -> Result<[Option<Program>; 2], InvalidJob> {
         let compile = |name: &str, text: &Option<String>| {
             let compiled = text
@@ -155,7 +155,7 @@ impl Rollout {
     }
 
     /// # Errors
-    /// The first field that is out of range, or that contradicts another.
+    /// Returns an error for the first field that is out of range, or that contradicts another.
     pub fn validate(&self, source: Source) -> Result<(), InvalidJob> {
         self.conditions(source)?;
         self.window.iter().try_for_each(Window::validate)?;

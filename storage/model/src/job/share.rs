@@ -8,21 +8,21 @@ use super::spec::{JobId, JobKind};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct JobCounts {
     pub pending: u64,
-    /// Those that wait for a retry are among them.
+    /// Includes targets waiting for a retry.
     pub running: u64,
     pub succeeded: u64,
     pub failed: u64,
     pub canceled: u64,
-    /// Those that have had an attempt, whatever their state.
+    /// Targets with at least one attempt, in any state.
     pub started: u64,
-    /// Those that have succeeded without one, because `succeedWhen` held beforehand.
+    /// Targets that succeeded without an attempt, because `succeedWhen` was already true.
     pub untouched: u64,
 }
 
-/// What the coordinator tells one partition.
+/// The coordinator's instruction to one partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Directive {
-    /// A share follows only a higher one than it has.
+    /// A directive is ignored unless its revision is higher than the current one.
     pub revision: u64,
     pub mode: ShareMode,
     /// How many targets the partition may have started in all.
@@ -34,7 +34,7 @@ pub struct Directive {
 /// The order of variants is the encoding: append only.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub enum ShareMode {
-    /// Nothing starts; what has started goes on.
+    /// No new targets start; running targets continue.
     #[default]
     Hold,
     Run,
@@ -55,12 +55,12 @@ pub struct JobShare {
     /// Whether the job hands out links to files.
     pub has_links: bool,
     pub directive: Directive,
-    /// The key after which the selection of targets goes on; none once it is complete.
+    /// The key after which target selection resumes; `None` once complete.
     pub cursor: Option<Vec<u8>>,
     pub counts: JobCounts,
 }
 
-/// What a partition's leader tells the coordinator.
+/// A partition leader's progress report to the coordinator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ShareReport {
     pub directive: Directive,
@@ -95,21 +95,21 @@ impl std::iter::Sum for JobCounts {
 }
 
 impl ShareMode {
-    /// Whether targets may still be added and started, now or later.
+    /// Returns whether targets may still be added and started, now or later.
     pub fn is_open(self) -> bool {
         matches!(self, Self::Hold | Self::Run)
     }
 }
 
 impl JobShare {
-    /// Whether the partition has nothing left to do for it.
+    /// Returns whether the partition has nothing left to do for it.
     pub fn is_done(&self) -> bool {
         let may_grow =
             self.directive.mode.is_open() && (self.cursor.is_some() || self.is_continuous);
         self.counts.unfinished() == 0 && !may_grow
     }
 
-    /// How many further targets may have their first attempt.
+    /// Returns how many more targets may start.
     pub fn room(&self) -> u64 {
         match self.directive.mode {
             ShareMode::Run => self.directive.allowance.saturating_sub(self.counts.started),

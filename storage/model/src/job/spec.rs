@@ -1,4 +1,4 @@
-//! What a job does, to whom, and when. It never changes.
+//! A job's immutable specification: action, targets and schedule.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,23 +16,23 @@ use crate::query::Source;
 use crate::time::Timestamp;
 use crate::twin::{Object, Patch};
 
-/// The id that a job's creator has chosen. It has the characters of a device's id.
+/// A caller-chosen job id, with the same syntax as a device id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct JobId(DeviceId);
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct JobSpec {
     pub targets: JobTargets,
-    /// Whether they are devices or modules.
+    /// Whether the targets are devices or modules.
     pub source: Source,
     pub action: JobAction,
     pub start_at: Timestamp,
-    /// None for a continuous rollout that runs until it is cancelled.
+    /// `None` for a continuous rollout that runs until it is cancelled.
     pub max_duration: Option<Duration>,
     pub rollout: Option<Rollout>,
-    /// Those that the action names as `${file:NAME}`.
+    /// The files that the action references as `${file:NAME}`.
     pub files: Vec<JobFile>,
-    /// Signs the links to them.
+    /// Signs the download links.
     pub link_key: SymmetricKey,
 }
 
@@ -71,7 +71,7 @@ pub enum JobKind {
 
 impl JobId {
     /// # Errors
-    /// The text breaks the rules of ids, or is `query`, which is a path of its own.
+    /// Fails if `text` is not a valid id, or is `query`, which is a reserved URL path.
     pub fn parse(text: &str) -> Result<Self, InvalidJob> {
         match DeviceId::parse(text) {
             Ok(_) if text.eq_ignore_ascii_case("query") => Err(InvalidJob(
@@ -102,11 +102,11 @@ impl fmt::Display for JobId {
 }
 
 impl JobSpec {
-    /// The time limit.
+    /// Returns the time limit.
     pub fn end_at(&self) -> Timestamp {
         let limited = self
             .max_duration
-            .map(|most| self.start_at.saturating_add(most));
+            .map(|limit| self.start_at.saturating_add(limit));
         limited.unwrap_or(Timestamp::MAX)
     }
 
@@ -116,7 +116,7 @@ impl JobSpec {
             .is_some_and(|rollout| rollout.continuous)
     }
 
-    /// Whether a target starts only while it is connected.
+    /// Returns whether a target starts only while it is connected.
     pub fn needs_connection(&self) -> bool {
         let awaits_report = self
             .rollout
@@ -134,7 +134,7 @@ impl JobAction {
         }
     }
 
-    /// The JSON in which `${file:NAME}` may stand.
+    /// Returns the JSON that may contain `${file:NAME}` placeholders.
     pub fn template(&self) -> &str {
         match self {
             Self::UpdateTwin { desired, .. } => desired.as_deref().unwrap_or_default(),
@@ -142,10 +142,10 @@ impl JobAction {
         }
     }
 
-    /// One part of a twin update as a patch; none if it changes nothing.
+    /// Parses one section of a twin update. Returns `None` if it is absent or empty.
     ///
     /// # Errors
-    /// It is no object, or no twin can hold it.
+    /// Fails if `json` is not an object or breaks a twin limit.
     pub fn patch(json: Option<&str>, limits: &Limits) -> Result<Option<Patch>, InvalidJob> {
         let invalid = |error: &dyn fmt::Display| InvalidJob(format!("invalid updateTwin: {error}"));
         let Some(json) = json else { return Ok(None) };
@@ -156,7 +156,7 @@ impl JobAction {
 }
 
 impl JobKind {
-    /// Its `type` in JSON.
+    /// Returns the job's `type` in JSON.
     pub const fn name(self) -> &'static str {
         match self {
             Self::UpdateTwin => "scheduleUpdateTwin",

@@ -1,7 +1,7 @@
 //! The coordinator's decisions: when a job starts and ends, and how many targets each partition may start.
 //!
-//! A partition starts no more than its allowance, and the coordinator deals out only what no partition can still use
-//! under the revision that all of them have confirmed. So a rollout stalls without a coordinator, and never overshoots.
+//! A partition never exceeds its allowance, and the coordinator allocates only capacity that no partition can use under
+//! the revision that all have confirmed. Without a coordinator a rollout stalls; it never overshoots.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ const PACING_LEAD: u64 = 1_000_000;
 const MICROS_PER_MINUTE: u64 = 60_000_000;
 
 impl Job {
-    /// The job's next state, if it has to change. `reports` has one of each partition, or is empty for a queued job.
+    /// Returns the job's next state, if it has to change. `reports` has one of each partition, or is empty for a queued
+    /// job.
     pub fn advance(&self, spec: &JobSpec, reports: &[ShareReport], now: Timestamp) -> Option<Job> {
         if reports
             .iter()
@@ -79,17 +80,17 @@ impl Job {
                 self.wave + 1
             );
             self.soak_until = None;
-            // Shares of few targets may round to the same count.
+            // With few targets, several percentages may round to the same count.
             while counts.started >= limit(self.wave) {
                 self.wave += 1;
             }
             if rollout.manual {
-                // A running job can be paused.
+                // Cannot fail: the job is running.
                 let _ = self.pause(reason);
                 return;
             }
         }
-        self.deal(rollout, reports, limit(self.wave), now);
+        self.distribute(rollout, reports, limit(self.wave), now);
     }
 
     fn abort_if_failing(
@@ -115,7 +116,7 @@ impl Job {
             abort.failed_percent
         );
         match abort.action {
-            // A running job can be paused.
+            // Cannot fail: the job is running.
             AbortAction::Pause => drop(self.pause(reason)),
             AbortAction::Cancel => {
                 self.reason = Some(reason);
@@ -125,15 +126,21 @@ impl Job {
         true
     }
 
-    /// Takes back what partitions cannot use, and deals out what the wave and the rate leave, by demand.
-    fn deal(&mut self, rollout: &Rollout, reports: &[ShareReport], limit: u64, now: Timestamp) {
+    /// Reclaims unused allowances, and distributes what the wave and rate limits permit in proportion to demand.
+    fn distribute(
+        &mut self,
+        rollout: &Rollout,
+        reports: &[ShareReport],
+        limit: u64,
+        now: Timestamp,
+    ) {
         let bound = |report: &ShareReport| report.directive.allowance.max(report.counts.started);
         let wanted = |report: &ShareReport| report.counts.started.saturating_add(report.demand);
         let lack = |report: &ShareReport| wanted(report).saturating_sub(bound(report));
         let mut lacking: u64 = reports.iter().map(lack).sum();
         let free = limit.saturating_sub(reports.iter().map(bound).sum());
         let mut grant = self.pace(rollout, free.min(lacking), now);
-        // Rounding favours the first, so they take turns.
+        // Rounding favours the first partition, so rotate the order.
         let first = (self.revision % reports.len().max(1) as u64) as usize;
         for index in (first..reports.len()).chain(0..first) {
             let report = &reports[index];
@@ -148,14 +155,14 @@ impl Job {
         }
     }
 
-    /// How many of `wanted` starts the rate permits now; they are then used up.
+    /// Consumes up to `wanted` starts from the rate limit and returns the number granted.
     fn pace(&mut self, rollout: &Rollout, wanted: u64, now: Timestamp) -> u64 {
         let Some(rate) = rollout.rate_per_minute.filter(|_| wanted > 0) else {
             return wanted;
         };
         let now = now.as_millis().saturating_mul(1000);
         let interval = MICROS_PER_MINUTE.div_ceil(u64::from(rate.max(1)));
-        // A start is permitted while its turn is less than the lead away. The bound is for a clock that was set back.
+        // Permit starts scheduled within `PACING_LEAD`. Clamp `paced_until` in case the clock was set back.
         let horizon = now.saturating_add(PACING_LEAD);
         self.paced_until = self.paced_until.min(horizon.saturating_add(interval));
         let from = self.paced_until.max(now);

@@ -22,7 +22,7 @@ fn rollout(value: serde_json::Value) -> Result<Rollout, String> {
     Ok(rollout)
 }
 
-/// A coordinator, and partitions that start at once whatever they may.
+/// A coordinator, and partitions that immediately use their whole allowance.
 struct Fleet {
     job: Job,
     spec: JobSpec,
@@ -70,7 +70,7 @@ impl Fleet {
         }
     }
 
-    /// Gives the number of targets that have started.
+    /// Runs for `seconds` and returns the number of targets started.
     fn run(&mut self, seconds: u64) -> u64 {
         for _ in 0..seconds * 5 {
             for (number, share) in (0..).zip(&mut self.shares) {
@@ -113,7 +113,7 @@ impl Fleet {
 }
 
 #[test]
-fn a_first_wave_that_fails_is_all_that_is_touched_until_somebody_resumes() {
+fn a_failed_first_wave_pauses_the_rollout_until_resumed() {
     let rules =
         json!({"waves": [10, "10%", "100%"], "abort": {"failedPercent": 5, "minDevices": 50}});
     let mut fleet = Fleet::new(rules, &[250, 250, 499, 1]);

@@ -15,7 +15,7 @@ use crate::time::Timestamp;
 pub struct TransferJob {
     /// A UUID that the hub has chosen.
     pub id: String,
-    /// Grows with every change, and fences the next one.
+    /// Incremented on every change, for compare-and-swap.
     pub revision: u64,
     pub spec: TransferSpec,
     pub status: TransferStatus,
@@ -25,7 +25,7 @@ pub struct TransferJob {
     /// 0 to 100.
     pub progress: u8,
     pub failure_reason: Option<String>,
-    /// What a later coordinator needs to go on, in a versioned form of the runner's own.
+    /// Opaque, versioned runner state from which a new coordinator resumes.
     pub checkpoint: Vec<u8>,
 }
 
@@ -68,7 +68,7 @@ pub enum TransferStatus {
 pub enum Container {
     /// A folder of the hub's own files: empty, or ending with a slash.
     Own(String),
-    /// As a route's storage container.
+    /// An external Blob container, represented as a routing endpoint.
     Blob(Box<Endpoint>),
 }
 
@@ -120,7 +120,7 @@ impl Container {
 }
 
 impl TransferJob {
-    /// Ends it, and forgets the signatures of its containers.
+    /// Ends the job and discards its signed container URLs.
     pub fn end(&mut self, status: TransferStatus, at: Timestamp) {
         (self.status, self.ended_at, self.checkpoint) = (status, Some(at), Vec::new());
         (self.spec.input_container, self.spec.output_container) = (None, None);

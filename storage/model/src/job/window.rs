@@ -18,11 +18,11 @@ const DAYS: [&str; 7] = [
 ];
 const MINUTES_PER_DAY: u16 = 24 * 60;
 
-/// A span of wall-clock time. One whose end is not after its beginning lasts into the next day.
+/// A span of local time. It wraps past midnight if `to` is not after `from`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Window {
-    /// The days on which it begins, such as `sat`; none is every day.
+    /// The days on which it begins, such as `sat`. Empty means every day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<String>,
     /// `HH:MM`, inclusive.
@@ -32,13 +32,13 @@ pub struct Window {
     /// An IANA name; UTC by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
-    /// A path such as `tags.tz`. A device that has a value there is in that zone.
+    /// A tag path, such as `tags.tz`, whose value overrides `time_zone` per device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone_tag: Option<String>,
 }
 
 impl Window {
-    /// The names below `tags` that lead to a device's own zone.
+    /// Returns the segments of `time_zone_tag` after `tags`.
     pub fn tag_path(&self) -> Option<impl Iterator<Item = &str>> {
         Some(
             self.time_zone_tag
@@ -48,7 +48,7 @@ impl Window {
         )
     }
 
-    /// Whether it is open at a moment, in a device's zone or else in its own. None if the zone is unknown.
+    /// Returns whether the window is open in `device_zone`, or else `time_zone`. `None` if the zone is unknown.
     pub fn is_open(&self, at: Timestamp, device_zone: Option<&str>) -> Option<bool> {
         let zone = device_zone.or(self.time_zone.as_deref());
         let zone = zone
@@ -101,14 +101,14 @@ impl Window {
     }
 }
 
-/// From 0 for Monday. Takes the whole name, or at least its first three letters.
+/// Parses a weekday name, or a prefix of at least three letters. Monday is 0.
 fn weekday(name: &str) -> Option<usize> {
     let name = name.trim().to_ascii_lowercase();
     DAYS.iter()
         .position(|day| name.len() >= 3 && day.starts_with(&name))
 }
 
-/// Since midnight; `24:00` is the day's end.
+/// Parses `HH:MM` into minutes since midnight. Accepts `24:00`.
 fn minutes(time: &str) -> Option<u16> {
     let (hours, minutes) = time.trim().split_once(':')?;
     let minutes = minutes

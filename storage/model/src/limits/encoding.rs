@@ -1,4 +1,4 @@
-//! Limits in bytes: by name, so that a limit that comes later has its default in older rows.
+//! Encodes limits by name, so that a limit added later takes its default in older rows.
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_of_a_later_version_is_refused_and_not_passed_over() {
+    fn a_limit_of_a_later_version_is_refused_and_not_ignored() {
         let written = b"\x01\x15{\"max_twin_width\":12}";
         assert!(codec::decode::<Limits>(1, written).is_err());
     }

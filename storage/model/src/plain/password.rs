@@ -14,7 +14,7 @@ use crate::key::{KeyFingerprint, SymmetricKey};
 
 const HASH_BYTES: usize = 64;
 const MAX_SALT_BYTES: usize = 64;
-/// A random password cannot be guessed however quick its hash is, and a fleet connects at once.
+/// Low, because a random password needs no key stretching and a whole fleet may connect at once.
 const GENERATED_ITERATIONS: u32 = 101;
 const CHOSEN_ITERATIONS: u32 = 10_000;
 /// About a fifth of a second for each connection.
@@ -29,7 +29,7 @@ pub struct PasswordHash {
     hash: [u8; HASH_BYTES],
 }
 
-/// Why a text is not the hash of a password.
+/// The error returned when a string is not the hash of a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidPasswordHash {
     #[error(
@@ -41,12 +41,12 @@ pub enum InvalidPasswordHash {
 }
 
 impl PasswordHash {
-    /// The hash of a password that the hub has drawn at random.
+    /// Hashes a randomly generated password.
     pub fn of_generated(password: &[u8], salt: [u8; 12]) -> Self {
         Self::derive(password, &salt, GENERATED_ITERATIONS)
     }
 
-    /// The hash of a password that somebody has chosen. It takes several milliseconds.
+    /// Hashes a user-chosen password. Takes several milliseconds.
     pub fn of_chosen(password: &[u8], salt: [u8; 12]) -> Self {
         Self::derive(password, &salt, CHOSEN_ITERATIONS)
     }
@@ -73,14 +73,14 @@ impl PasswordHash {
         }
     }
 
-    /// Whether this is the password. The time that it takes does not tell where the hashes differ.
+    /// Returns whether `password` matches, comparing the hashes in constant time.
     pub fn verify(&self, password: &[u8]) -> bool {
         let given = Self::derive(password, &self.salt, self.iterations.min(MAX_ITERATIONS));
         let pairs = given.hash.iter().zip(&self.hash);
         std::hint::black_box(pairs.fold(0, |difference, (a, b)| difference | (a ^ b))) == 0
     }
 
-    /// Whether [`PasswordHash::verify`] takes long enough to hold up others on its thread.
+    /// Returns whether [`PasswordHash::verify`] is slow enough to stall other tasks on its thread.
     pub fn is_slow(&self) -> bool {
         self.iterations > GENERATED_ITERATIONS
     }

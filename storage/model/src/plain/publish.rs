@@ -1,7 +1,7 @@
 //! A publish of the plain dialect as an event.
 //!
 //! Readers and routes see topic, QoS and the other fields as application properties. Any device may send properties of
-//! those names, so subscribers trust them only in an event with [`SystemProperty::MqttDelivery`], which only the hub sets.
+//! those names, so subscribers trust them only in an event with [`SystemProperty::MqttDelivery`], set only by the hub.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -90,7 +90,7 @@ impl Publish {
         }
     }
 
-    /// The event of a will. One that `is_delayed` is not published when a new connection resumes its session
+    /// Returns the event of a will. One that `is_delayed` is not published when a new connection resumes its session
     /// (MQTT 5, 3.1.3.2.2); the edge waits out the delay before it detaches.
     pub fn into_will(self, is_delayed: bool) -> Event {
         let mut event = self.into_event();
@@ -100,13 +100,13 @@ impl Publish {
         event
     }
 
-    /// The publish in a record; none for any other event, or a damaged one.
+    /// Returns the publish in a record; `None` for any other event, or a corrupt one.
     pub fn of(record: &Record) -> Option<Self> {
         record.first_system_property(SystemProperty::MqttDelivery)?;
         Self::of_event(record.event().ok()?)
     }
 
-    /// As [`Publish::of`], for a decoded event.
+    /// Like [`Publish::of`], for a decoded event.
     pub fn of_event(event: Event) -> Option<Self> {
         let system = |property| event.system_property(property);
         let mut publish = Self {
@@ -133,18 +133,18 @@ impl Publish {
         Some(publish)
     }
 
-    /// Whether a record is a publish with the retain flag, without decoding it.
+    /// Returns whether a record is a publish with the retain flag, without decoding it.
     pub fn is_retained(record: &Record) -> bool {
         record.first_system_property(SystemProperty::MqttDelivery) == Some(RETAINED.as_bytes())
     }
 }
 
-/// Whether the event of [`Publish::into_will`] has a delay.
+/// Returns whether the event of [`Publish::into_will`] has a delay.
 pub fn will_is_delayed(will: &Event) -> bool {
     will.properties.iter().any(|(name, _)| name == WILL_DELAYED)
 }
 
-/// The event to store for that of [`Publish::into_will`].
+/// Converts the result of [`Publish::into_will`] to the event to store, removing the delay marker.
 pub fn will_to_publish(will: &Event) -> Event {
     let mut event = will.clone();
     event.properties.retain(|(name, _)| name != WILL_DELAYED);

@@ -1,4 +1,4 @@
-//! One value of many rows, in parts that can be put together.
+//! Aggregate functions with mergeable partial results.
 
 use bincode::{Decode, Encode};
 
@@ -22,15 +22,14 @@ pub enum Accumulator {
 #[derive(Debug, Clone, PartialEq, Default, Encode, Decode)]
 pub struct Total {
     whole: i128,
-    /// Of the numbers that are not whole.
+    /// The sum of the floating-point values.
     float: ExactSum,
-    /// How many numbers, and how many of them were not whole.
+    /// The number of values, including `floats`.
     count: u64,
     floats: u64,
 }
 
 impl Accumulator {
-    /// An accumulator of no rows.
     pub fn new(function: AggregateFunction) -> Self {
         match function {
             AggregateFunction::Count => Self::Count(0),
@@ -48,7 +47,7 @@ impl Accumulator {
         }
     }
 
-    /// Takes a row's value into account. Values that the function has no meaning for are passed over.
+    /// Adds a row's value, ignoring types that the function does not support.
     pub fn add(&mut self, value: &Value<'_>) {
         match self {
             Self::Count(count) => *count += u64::from(value.is_defined()),
@@ -57,42 +56,49 @@ impl Accumulator {
                     total.add(*number);
                 }
             }
-            Self::Min(least) => {
-                if value.is_primitive() && least.as_ref().is_none_or(|least| is_below(value, least))
+            Self::Min(minimum) => {
+                if value.is_primitive()
+                    && minimum
+                        .as_ref()
+                        .is_none_or(|minimum| is_below(value, minimum))
                 {
-                    *least = Some(SortValue::whole(value));
+                    *minimum = Some(SortValue::whole(value));
                 }
             }
-            Self::Max(most) => {
-                if value.is_primitive() && most.as_ref().is_none_or(|most| is_above(value, most)) {
-                    *most = Some(SortValue::whole(value));
+            Self::Max(maximum) => {
+                if value.is_primitive()
+                    && maximum
+                        .as_ref()
+                        .is_none_or(|maximum| is_above(value, maximum))
+                {
+                    *maximum = Some(SortValue::whole(value));
                 }
             }
         }
     }
 
-    /// Puts another part of the same aggregate to this one; another kind changes nothing.
+    /// Merges a partial result. A no-op if `part` belongs to a different function.
     pub fn merge(&mut self, part: Self) {
         match (self, part) {
             (Self::Count(count), Self::Count(more)) => *count += more,
             (Self::Sum(total), Self::Sum(more)) | (Self::Avg(total), Self::Avg(more)) => {
                 total.merge(more);
             }
-            (Self::Min(least), Self::Min(Some(other)))
-                if least.as_ref().is_none_or(|least| other < *least) =>
+            (Self::Min(minimum), Self::Min(Some(other)))
+                if minimum.as_ref().is_none_or(|minimum| other < *minimum) =>
             {
-                *least = Some(other);
+                *minimum = Some(other);
             }
-            (Self::Max(most), Self::Max(Some(other)))
-                if most.as_ref().is_none_or(|most| other > *most) =>
+            (Self::Max(maximum), Self::Max(Some(other)))
+                if maximum.as_ref().is_none_or(|maximum| other > *maximum) =>
             {
-                *most = Some(other);
+                *maximum = Some(other);
             }
             _ => {}
         }
     }
 
-    /// Bytes that it takes in memory. It takes no more than that between nodes.
+    /// Returns the size in memory, which is also an upper bound on the encoded size.
     pub fn size(&self) -> usize {
         let more = match self {
             Self::Sum(total) | Self::Avg(total) => total.float.heap_size(),
@@ -102,7 +108,7 @@ impl Accumulator {
         size_of::<Self>() + more
     }
 
-    /// The aggregate's value; undefined for a sum, mean, minimum or maximum of nothing.
+    /// Returns the aggregate's value; undefined for a sum, mean, minimum or maximum of nothing.
     pub fn finish(&self) -> SortValue {
         match self {
             Self::Count(count) => whole(i128::from(*count)),
@@ -150,18 +156,18 @@ impl Total {
     }
 }
 
-/// Against the whole text, not only the prefix that is sorted by.
-fn is_below(value: &Value<'_>, least: &SortValue) -> bool {
-    match (value, least) {
-        (Value::Text(text), SortValue::Text(least)) => text.as_ref() < least.as_str(),
-        _ => least.compare(value).is_gt(),
+/// Returns whether `value` is below the minimum, comparing whole strings rather than their sort prefixes.
+fn is_below(value: &Value<'_>, minimum: &SortValue) -> bool {
+    match (value, minimum) {
+        (Value::Text(text), SortValue::Text(minimum)) => text.as_ref() < minimum.as_str(),
+        _ => minimum.compare(value).is_gt(),
     }
 }
 
-fn is_above(value: &Value<'_>, most: &SortValue) -> bool {
-    match (value, most) {
-        (Value::Text(text), SortValue::Text(most)) => text.as_ref() > most.as_str(),
-        _ => most.compare(value).is_lt(),
+fn is_above(value: &Value<'_>, maximum: &SortValue) -> bool {
+    match (value, maximum) {
+        (Value::Text(text), SortValue::Text(maximum)) => text.as_ref() > maximum.as_str(),
+        _ => maximum.compare(value).is_lt(),
     }
 }
 
@@ -195,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn aggregates_pass_over_what_they_have_no_meaning_for() {
+    fn aggregates_ignore_unsupported_types() {
         let values = [
             Value::Number(INT(4)),
             Value::Text("x".into()),
@@ -217,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn of_nothing_only_the_count_is_defined() {
+    fn only_count_is_defined_for_empty_input() {
         assert_eq!(of(AggregateFunction::Count, &[]), number(INT(0)));
         for function in [
             AggregateFunction::Sum,
@@ -244,10 +250,10 @@ mod tests {
 
     #[test]
     fn a_long_text_counts_for_the_size_of_an_aggregate() {
-        let mut least = Accumulator::new(AggregateFunction::Min);
-        let before = least.size();
-        least.add(&Value::Text("x".repeat(4096).into()));
-        assert_eq!(least.size(), before + 4096);
+        let mut minimum = Accumulator::new(AggregateFunction::Min);
+        let before = minimum.size();
+        minimum.add(&Value::Text("x".repeat(4096).into()));
+        assert_eq!(minimum.size(), before + 4096);
     }
 
     fn numbers() -> impl Strategy<Value = Number> {
@@ -259,7 +265,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn parts_come_to_what_the_whole_comes_to(
+        fn merged_partial_aggregates_equal_the_whole(
             values in prop::collection::vec(numbers(), 0..12),
             cut in 0usize..12,
         ) {

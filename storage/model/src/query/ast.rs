@@ -1,4 +1,4 @@
-//! A query as a tree.
+//! The query syntax tree.
 
 mod expr;
 mod path;
@@ -10,20 +10,18 @@ pub use path::Path;
 
 use bincode::{Decode, Encode};
 
-/// A whole query.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
-    /// The most rows that are wanted.
+    /// The `TOP` row limit.
     pub top: Option<u64>,
-    /// The `SELECT` clause.
     pub select: Select,
     /// The collection in the `FROM` clause.
     pub source: Source,
-    /// Which rows: those for which this is true.
+    /// The `WHERE` clause.
     pub filter: Option<Expr<Path>>,
-    /// Rows with the same values here become one. Empty: not grouped.
+    /// Empty without `GROUP BY`.
     pub group_by: Vec<Path>,
-    /// In which order; empty: in that of partitions and ids.
+    /// If empty, rows are ordered by partition and id.
     pub order_by: Vec<OrderKey>,
 }
 
@@ -32,14 +30,13 @@ pub struct Query {
 pub enum Select {
     /// `*`: the twin.
     All,
-    /// These, at least one; names differ.
+    /// One or more columns with distinct names.
     Items(Vec<Item>),
 }
 
 /// One column.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Item {
-    /// The expression of a column.
     pub projection: Projection,
     /// `AS name`.
     pub alias: Option<String>,
@@ -50,23 +47,20 @@ pub struct Item {
 pub enum Projection {
     /// The value at a path.
     Path(Path),
-    /// One value of many rows.
     Aggregate(Aggregate),
 }
 
-/// One value of many rows.
+/// A call of an aggregate function.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Aggregate {
-    /// How it is made.
     pub function: AggregateFunction,
     /// The argument; absent for `COUNT()` only.
     pub path: Option<Path>,
 }
 
-/// How one value is made of many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum AggregateFunction {
-    /// Rows; with a path, rows in which it is defined.
+    /// Counts all rows, or those in which the path is defined.
     Count,
     /// Mean of numbers.
     Avg,
@@ -89,20 +83,18 @@ pub enum Source {
     Jobs,
 }
 
-/// One key of an order.
+/// An `ORDER BY` key.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OrderKey {
     /// A path, or the name of a column.
     pub path: Path,
-    /// Largest first.
     pub descending: bool,
 }
 
 impl AggregateFunction {
-    /// All of them.
     pub const ALL: [Self; 5] = [Self::Count, Self::Avg, Self::Sum, Self::Min, Self::Max];
 
-    /// As written; read in any case.
+    /// Returns the canonical name. Parsing is case-insensitive.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Count => "COUNT",
@@ -115,7 +107,7 @@ impl AggregateFunction {
 }
 
 impl Source {
-    /// As written behind `FROM`.
+    /// Returns the name used after `FROM`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Devices => "devices",
@@ -126,7 +118,7 @@ impl Source {
 }
 
 impl Item {
-    /// The name that was given, or the last one of the path.
+    /// Returns the alias, or else the last path segment.
     pub fn name(&self) -> Option<&str> {
         match (&self.alias, &self.projection) {
             (Some(alias), _) => Some(alias),

@@ -1,4 +1,4 @@
-//! Why a text is not a query, and where.
+//! Query errors with source positions.
 
 use std::fmt::Write as _;
 
@@ -12,14 +12,14 @@ pub struct QueryError {
     pub message: String,
     /// Characters before the offending one, from the start of the text.
     pub offset: usize,
-    /// From 1.
+    /// 1-based.
     pub line: usize,
     /// Characters from the start of the line, from 1.
     pub column: usize,
 }
 
 impl QueryError {
-    /// An error about the character at a byte position of the text.
+    /// Creates an error at byte offset `byte` of `text`.
     pub(super) fn at(text: &str, byte: usize, message: impl Into<String>) -> Self {
         let before = text.get(..byte).unwrap_or(text);
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
@@ -31,7 +31,7 @@ impl QueryError {
         }
     }
 
-    /// The line in question with a caret under the character, and the message behind it.
+    /// Renders the offending line with a caret under the error, followed by the message.
     ///
     /// ```text
     /// SELECT * FORM devices
@@ -40,7 +40,7 @@ impl QueryError {
     pub fn render(&self, text: &str) -> String {
         let line = text.split('\n').nth(self.line - 1).unwrap_or_default();
         let mut out = format!("{}\n", line.trim_end_matches('\r'));
-        // A tab stays one, so that the caret stands where the character does.
+        // Preserve tabs so that the caret lines up.
         let indent = line.chars().chain(std::iter::repeat(' '));
         out.extend(
             indent

@@ -1,8 +1,8 @@
 //! Evaluates an expression on a row.
 //!
-//! The logic has three values: an operation on values that it has no meaning for is undefined, and so is any
-//! that depends on it. `AND` is false as soon as one side is, `OR` true as soon as one side is; a value that
-//! is not a boolean counts as undefined there. A row matches only if its condition is *true*.
+//! Logic is three-valued: an operation on unsupported types is undefined, and undefined propagates. However, `AND` is
+//! false if either side is false, and `OR` is true if either side is true; both treat non-booleans as undefined. A row
+//! matches only if its condition is *true*.
 //!
 //! Source: IoT Hub developer guide, query language, "Expressions and conditions".
 
@@ -11,7 +11,7 @@ use super::list::is_in;
 use super::number::Number;
 use super::value::Value;
 
-/// Evaluates an expression; `look` gives the value at a path. Stops at the first term that decides.
+/// Evaluates an expression with short-circuiting. `look` returns the value at a path.
 pub(super) fn eval<'v, P>(expr: &'v Expr<P>, look: &impl Fn(&P) -> Value<'v>) -> Value<'v> {
     match expr {
         Expr::Literal(literal) => Value::of(literal),
@@ -52,7 +52,7 @@ pub(super) fn eval<'v, P>(expr: &'v Expr<P>, look: &impl Fn(&P) -> Value<'v>) ->
     }
 }
 
-/// `decisive` if one term is that; undefined if one is no boolean; else the opposite.
+/// Evaluates three-valued `OR` if `decisive` is true, and `AND` otherwise.
 fn decide<'v, P>(
     terms: &'v [Expr<P>],
     decisive: bool,

@@ -1,20 +1,19 @@
-//! Sums of floating-point numbers that are the same in whatever order, and in whatever parts, the numbers
-//! are added.
+//! Floating-point summation that is independent of order and grouping.
 //!
-//! A floating-point number is a whole number of at most 53 bits times a power of two. Numbers of similar
-//! powers are added as whole numbers, exactly; only the result is rounded.
+//! A double is an integer of at most 53 bits times a power of two. Values are bucketed by exponent and added exactly as
+//! integers; only the result is rounded.
 
 use bincode::{Decode, Encode};
 
-/// Powers of two that share a part. With 53 bits of the number, a part has room for 2^42 of them.
-const POWERS: u16 = 32;
-/// The lowest power: of the smallest number above zero.
-const LOWEST: i32 = -1074;
+/// Exponents per bucket. With a 53-bit mantissa, a bucket can accumulate 2^42 values.
+const BUCKET_WIDTH: u16 = 32;
+/// The exponent of the smallest positive double.
+const MIN_EXPONENT: i32 = -1074;
 
 /// The sum so far.
 #[derive(Debug, Clone, PartialEq, Default, Encode, Decode)]
 pub(super) struct ExactSum {
-    /// Which powers, counted in steps of [`POWERS`], and how many times the lowest of them. Ascending.
+    /// Sorted pairs of bucket index and sum, in units of the bucket's lowest power of two.
     parts: Vec<(u16, i128)>,
 }
 
@@ -27,9 +26,9 @@ impl ExactSum {
             0 => (fraction, 0),
             _ => (fraction | (1 << 52), exponent as u16 - 1),
         };
-        let count = i128::from(digits) << (power % POWERS);
+        let count = i128::from(digits) << (power % BUCKET_WIDTH);
         let count = if number < 0.0 { -count } else { count };
-        self.add_part(power / POWERS, count);
+        self.add_part(power / BUCKET_WIDTH, count);
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
@@ -49,18 +48,18 @@ impl ExactSum {
         }
     }
 
-    /// The sum as a floating-point number; infinite when it is too large for one.
+    /// Returns the sum as a floating-point number; infinite when it is too large for one.
     pub(super) fn value(&self) -> f64 {
-        let worth = |(step, count): &(u16, i128)| {
-            let power = i32::from(*step * POWERS) + LOWEST;
-            // In two steps, as the lowest powers have no number of their own in between.
+        let bucket_value = |(step, count): &(u16, i128)| {
+            let power = i32::from(*step * BUCKET_WIDTH) + MIN_EXPONENT;
+            // Scale in two steps, because computing the smallest powers directly would underflow.
             let half = power / 2;
             *count as f64 * 2f64.powi(half) * 2f64.powi(power - half)
         };
-        self.parts.iter().map(worth).sum()
+        self.parts.iter().map(bucket_value).sum()
     }
 
-    /// Bytes that it takes on the heap.
+    /// Returns the heap usage in bytes.
     pub(super) fn heap_size(&self) -> usize {
         size_of_val(self.parts.as_slice())
     }

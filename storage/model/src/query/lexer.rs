@@ -29,7 +29,7 @@ const KEYWORDS: [&str; 21] = [
     "UNDEFINED",
 ];
 
-/// Longer ones first.
+/// Ordered longest first, for greedy matching.
 const SYMBOLS: [&str; 19] = [
     "!=", "<>", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "%", "|", "(", ")", "[", "]", ",",
     ".",
@@ -38,7 +38,7 @@ const SYMBOLS: [&str; 19] = [
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Token<'t> {
     pub(super) kind: Kind<'t>,
-    /// Where it begins, in bytes.
+    /// Byte offset in the query.
     pub(super) at: usize,
 }
 
@@ -51,12 +51,12 @@ pub(super) enum Kind<'t> {
     Text(String),
     Number(Number),
     Symbol(&'static str),
-    /// Nothing of the language, and why.
+    /// Invalid input, with an error message.
     Bad(&'static str),
     End,
 }
 
-/// All tokens; the last one is [`Kind::End`] or [`Kind::Bad`].
+/// Returns all tokens; the last one is [`Kind::End`] or [`Kind::Bad`].
 pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
     let mut found = Vec::new();
     let mut at = 0;
@@ -92,7 +92,7 @@ impl LexError {
     }
 }
 
-/// The token that a text begins with, and its length in bytes.
+/// Returns the token that a text begins with, and its length in bytes.
 fn token(text: &str) -> Result<(Kind<'_>, usize), LexError> {
     let Some(first) = text.chars().next() else {
         return Ok((Kind::End, 0));
@@ -113,7 +113,7 @@ fn token(text: &str) -> Result<(Kind<'_>, usize), LexError> {
             .into_iter()
             .find(|symbol| text.starts_with(symbol))
             .map(|symbol| (Kind::Symbol(symbol), symbol.len()))
-            .ok_or(LexError::at(0, "this character means nothing here")),
+            .ok_or(LexError::at(0, "unexpected character")),
     }
 }
 
@@ -126,7 +126,7 @@ fn raw(rest: &str) -> Result<(Kind<'_>, usize), LexError> {
         end += 1;
     }
     if end == 0 {
-        return Err(LexError::at(2, "a name must stand between [[ and ]]"));
+        return Err(LexError::at(2, "expected a name between [[ and ]]"));
     }
     Ok((Kind::Raw(&rest[..end]), end + 4))
 }
@@ -139,7 +139,7 @@ fn continues_word(char: char) -> bool {
     begins_word(char) || char.is_numeric()
 }
 
-/// Whether a name needs no `[[ ]]`.
+/// Returns whether a name needs no `[[ ]]`.
 pub(super) fn is_plain_name(name: &str) -> bool {
     name.starts_with(begins_word) && name.chars().all(continues_word) && !is_keyword(name)
 }

@@ -11,15 +11,15 @@ pub(super) enum InvalidPattern {
     DanglingEscape,
 }
 
-/// A pattern, ready for use. Equal patterns have equal texts.
+/// A compiled pattern.
 ///
-/// Matching takes time in proportion to the text and the pattern, whatever they are: a query and the twins it
-/// looks at come from different people.
+/// Matching is bounded by the lengths of the text and the pattern even for adversarial input, because queries and twins
+/// come from different parties.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LikePattern {
     text: String,
     escape: Option<char>,
-    /// The pieces between the `%`: one piece more than there are runs of them.
+    /// The pattern split at runs of `%`.
     pieces: Vec<Piece>,
 }
 
@@ -27,7 +27,7 @@ pub struct LikePattern {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Piece {
     Text(String),
-    /// With `_`, which is `None`.
+    /// A piece containing `_`, represented as `None`.
     Gaps(Vec<Option<char>>),
 }
 
@@ -46,7 +46,7 @@ impl LikePattern {
                 char if Some(char) == escape => {
                     piece.push(Some(chars.next().ok_or(InvalidPattern::DanglingEscape)?));
                 }
-                // A run of them matches what one does.
+                // Consecutive `%` are equivalent to one.
                 '%' if piece.is_empty() && !pieces.is_empty() => {}
                 '%' => pieces.push(Piece::new(std::mem::take(&mut piece))),
                 '_' => piece.push(None),
@@ -61,17 +61,17 @@ impl LikePattern {
         })
     }
 
-    /// The pattern as written.
+    /// Returns the pattern as written.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The escape character, which makes the next character literal.
+    /// Returns the escape character, which makes the next character literal.
     pub fn escape(&self) -> Option<char> {
         self.escape
     }
 
-    /// Whether the whole of `text` is like this.
+    /// Returns whether the pattern matches all of `text`.
     pub fn matches(&self, text: &str) -> bool {
         let (first, behind) = match self.pieces.as_slice() {
             [] => return text.is_empty(),
@@ -84,7 +84,7 @@ impl LikePattern {
         let Some(mut from) = first.begins(text) else {
             return false;
         };
-        // The leftmost place of a piece leaves the most room for those behind it.
+        // The leftmost match of a piece leaves the most room for later pieces.
         for piece in between {
             match piece.find(&text[from..]) {
                 Some(end) => from += end,
@@ -105,7 +105,7 @@ impl Piece {
         }
     }
 
-    /// The length of the piece's match at the start of the text.
+    /// Returns the length of the piece's match at the start of the text.
     fn begins(&self, text: &str) -> Option<usize> {
         match self {
             Piece::Text(piece) => text.starts_with(piece.as_str()).then_some(piece.len()),
@@ -130,7 +130,7 @@ impl Piece {
         }
     }
 
-    /// Where the first place of it in the text ends.
+    /// Returns the end offset of the first match.
     fn find(&self, text: &str) -> Option<usize> {
         match self {
             Piece::Text(piece) => text.find(piece.as_str()).map(|at| at + piece.len()),
@@ -143,15 +143,14 @@ fn fits(wanted: Option<char>, char: char) -> bool {
     wanted.is_none_or(|wanted| wanted == char)
 }
 
-/// Where the first place of the piece ends. Looks at a window after the other, so that a place that is near is
-/// found soon, however long the text is.
+/// Returns the end offset of the first match. Scans window by window, so an early match is cheap in a long string.
 fn find_with_gaps(text: &str, piece: &[Option<char>]) -> Option<usize> {
     let window = piece.len() * 2 + 64;
     let mut from = 0;
     loop {
         let rest = &text[from..];
         let chars: Vec<(usize, char)> = rest.char_indices().take(window).collect();
-        if let Some(place) = first_place(&chars, piece) {
+        if let Some(place) = first_match(&chars, piece) {
             let end = chars.get(place + piece.len());
             let end = end.map(|(at, _)| *at).or_else(|| {
                 let (at, last) = chars.last()?;
@@ -162,13 +161,13 @@ fn find_with_gaps(text: &str, piece: &[Option<char>]) -> Option<usize> {
         if chars.len() < window {
             return None;
         }
-        // The first place that did not fit into this window.
+        // Resume at the first start position that did not fit in this window.
         from += chars.get(window + 1 - piece.len())?.0;
     }
 }
 
-/// Places are bits, and each character of the piece strikes out those where it does not fit, 64 at a time.
-fn first_place(text: &[(usize, char)], piece: &[Option<char>]) -> Option<usize> {
+/// Returns the index of the first match. Each pattern character filters a bitset of start positions, 64 at a time.
+fn first_match(text: &[(usize, char)], piece: &[Option<char>]) -> Option<usize> {
     let places = (text.len() + 1).checked_sub(piece.len())?;
     let words = text.len() / 64 + 1;
     let mut found: HashMap<char, Vec<u64>> = HashMap::new();
@@ -247,7 +246,7 @@ mod tests {
         assert_eq!(parse("a", "!!"), InvalidPattern::Escape);
     }
 
-    /// By trying everything.
+    /// A brute-force reference matcher.
     fn naive(text: &[char], pattern: &[char]) -> bool {
         match (pattern.first(), text.first()) {
             (None, first) => first.is_none(),
@@ -262,7 +261,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_matches_what_trying_everything_matches(text in "[ab]{0,8}", pattern in "[ab%_]{0,7}") {
+        fn matching_agrees_with_brute_force(text in "[ab]{0,8}", pattern in "[ab%_]{0,7}") {
             let chars = |text: &str| text.chars().collect::<Vec<_>>();
             prop_assert_eq!(like(&text, &pattern), naive(&chars(&text), &chars(&pattern)));
         }

@@ -1,17 +1,17 @@
 //! The lists of `IN` and `NIN`.
 //!
-//! A list of n values leads to n rows as a rule, and each row is held against it. So long lists are sorted when a query
-//! is compiled, and searched by halves.
+//! A list of n values typically selects n rows, each of which is checked against the list. Long lists are therefore
+//! sorted at compile time and binary-searched.
 
 use std::cmp::Ordering;
 
 use super::ast::{Expr, Literal};
 use super::value::Value;
 
-/// Lists up to this length are searched from end to end, and need no order.
-const SHORT: usize = 16;
+/// Lists up to this length are searched linearly and need not be sorted.
+const MAX_LINEAR_SEARCH: usize = 16;
 
-/// Sorts every list of an expression, without the values that equal nothing.
+/// Sorts every list in `expr` and drops non-primitives, which never compare equal.
 pub(super) fn sort_all<P>(expr: &mut Expr<P>) {
     match expr {
         Expr::Literal(_) | Expr::Path(_) | Expr::IsDefined(_) => {}
@@ -37,12 +37,12 @@ pub(super) fn sort_all<P>(expr: &mut Expr<P>) {
     }
 }
 
-/// Whether a primitive equals one of a list; of anything else that is undefined. A long list must have gone through
+/// Returns whether `list` contains `value`, or `None` if it is not a primitive. A long list must have been sorted by
 /// [`sort_all`].
 pub(super) fn is_in(value: &Value<'_>, list: &[Literal]) -> Option<bool> {
     let place = |literal: &Literal| order(&Value::of(literal), value);
     value.is_primitive().then(|| {
-        if list.len() <= SHORT {
+        if list.len() <= MAX_LINEAR_SEARCH {
             list.iter().map(place).any(Ordering::is_eq)
         } else {
             list.binary_search_by(place).is_ok()
@@ -50,7 +50,7 @@ pub(super) fn is_in(value: &Value<'_>, list: &[Literal]) -> Option<bool> {
     })
 }
 
-/// By type, and within a type as queries compare.
+/// Orders by type, then by value.
 fn order(one: &Value<'_>, other: &Value<'_>) -> Ordering {
     one.compare(other)
         .unwrap_or_else(|| rank(one).cmp(&rank(other)))

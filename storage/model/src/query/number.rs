@@ -1,26 +1,25 @@
-//! Numbers of twins and queries: whole ones and others, compared by value.
+//! Integers and floats in twins and queries.
 
 use std::cmp::Ordering;
 use std::fmt;
 
 use bincode::{Decode, Encode};
 
-/// A number. Equality of the type is that of its form (`1` is not `1.0`); queries use [`Number::compare`].
+/// A number. `PartialEq` distinguishes `1` from `1.0`; queries use [`Number::compare`].
 #[derive(Debug, Clone, Copy, PartialEq, Encode, Decode)]
 pub enum Number {
-    /// A whole number.
     Int(i64),
-    /// Any other; always finite.
+    /// Always finite.
     Float(f64),
 }
 
 impl Number {
-    /// `None` for infinities and NaN.
+    /// Returns `None` for infinities and NaN.
     pub fn from_f64(value: f64) -> Option<Self> {
         value.is_finite().then_some(Self::Float(value))
     }
 
-    /// The nearest floating-point number.
+    /// Returns the nearest floating-point number.
     pub fn as_f64(self) -> f64 {
         match self {
             Self::Int(value) => value as f64,
@@ -28,7 +27,7 @@ impl Number {
         }
     }
 
-    /// The whole number that this is, if it is one.
+    /// Returns the value as an integer, if the conversion is exact.
     pub fn as_i64(self) -> Option<i64> {
         match self {
             Self::Int(value) => Some(value),
@@ -42,7 +41,7 @@ impl Number {
         }
     }
 
-    /// By worth, exactly: no whole number is rounded for it.
+    /// Compares by numeric value, without rounding integers.
     pub fn compare(self, other: Self) -> Ordering {
         match (self, other) {
             (Self::Int(one), Self::Int(two)) => one.cmp(&two),
@@ -66,7 +65,7 @@ impl Number {
         self.combine(other, i64::checked_mul, |one, two| one * two)
     }
 
-    /// Whole where it comes out whole. `None` for a division by zero.
+    /// Divides, keeping an integer if the division is exact. Returns `None` on division by zero.
     pub(super) fn divide(self, other: Self) -> Option<Self> {
         let exact = |one: i64, two: i64| {
             (one.checked_rem(two)? == 0)
@@ -76,12 +75,12 @@ impl Number {
         self.combine(other, exact, |one, two| one / two)
     }
 
-    /// With the sign of the dividend. `None` for a division by zero.
+    /// Returns the remainder with the sign of the dividend, or `None` on division by zero.
     pub(super) fn remainder(self, other: Self) -> Option<Self> {
         self.combine(other, i64::checked_rem, |one, two| one % two)
     }
 
-    /// Of whole numbers only.
+    /// Returns the bitwise OR, or `None` unless both operands are integral.
     pub(super) fn bit_or(self, other: Self) -> Option<Self> {
         Some(Self::Int(self.as_i64()? | other.as_i64()?))
     }
@@ -96,7 +95,7 @@ impl Number {
         }
     }
 
-    /// With whole numbers while they fit, else with floating-point ones.
+    /// Applies the integer operation if it succeeds, and the floating-point one otherwise.
     fn combine(
         self,
         other: Self,
@@ -126,7 +125,7 @@ fn compare_mixed(whole: i64, float: f64) -> Ordering {
         .then_with(|| truncated.partial_cmp(&float).unwrap_or(Ordering::Equal))
 }
 
-/// As JSON: a whole number without, any other with a decimal point or exponent.
+/// Formats as JSON. A float always has a decimal point or an exponent.
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,4 +1,4 @@
-//! One order of all values, for `ORDER BY`, `MIN` and `MAX`.
+//! A total order on values, for `ORDER BY`, `MIN` and `MAX`.
 
 use std::cmp::Ordering;
 
@@ -9,8 +9,8 @@ use super::number::Number;
 use super::value::Value;
 use crate::limits::QUERY_ORDER_BYTES;
 
-/// A value with its place in the order: undefined, null, false, true, numbers, texts by their bytes,
-/// arrays, objects. Those two are not told apart further.
+/// A sort key. The order is undefined, null, false, true, numbers, strings (bytewise), arrays, objects. All arrays
+/// compare equal, as do all objects.
 #[derive(Debug, Clone, Encode, Decode)]
 pub enum SortValue {
     Undefined,
@@ -23,7 +23,7 @@ pub enum SortValue {
 }
 
 impl SortValue {
-    /// The place of a value; of a text only the first [`QUERY_ORDER_BYTES`] bytes count.
+    /// Returns the sort key of `value`, truncating strings to [`QUERY_ORDER_BYTES`].
     pub fn of(value: &Value<'_>) -> Self {
         match value {
             Value::Text(text) => {
@@ -34,7 +34,7 @@ impl SortValue {
         }
     }
 
-    /// The value, whatever its length.
+    /// Converts `value` without truncating.
     pub fn whole(value: &Value<'_>) -> Self {
         match value {
             Value::Undefined => Self::Undefined,
@@ -47,7 +47,7 @@ impl SortValue {
         }
     }
 
-    /// The place of this value, as [`SortValue::of`] gives it.
+    /// Truncates a string as [`SortValue::of`] does.
     pub fn shortened(self) -> Self {
         match self {
             Self::Text(mut text) => {
@@ -58,7 +58,7 @@ impl SortValue {
         }
     }
 
-    /// Where [`SortValue::of`] a value stands beside this, without making one.
+    /// Compares with the sort key of `value`, without allocating it.
     pub fn compare(&self, value: &Value<'_>) -> Ordering {
         match (self, value) {
             (Self::Bool(one), Value::Bool(two)) => one.cmp(two),
@@ -71,7 +71,7 @@ impl SortValue {
         }
     }
 
-    /// Bytes that it takes on the heap.
+    /// Returns the heap usage in bytes.
     pub fn heap_size(&self) -> usize {
         match self {
             Self::Text(text) => text.len(),
@@ -79,7 +79,6 @@ impl SortValue {
         }
     }
 
-    /// Whether there is a value.
     pub fn is_defined(&self) -> bool {
         !matches!(self, Self::Undefined)
     }

@@ -17,38 +17,37 @@ pub(super) struct Parser<'t> {
     text: &'t str,
     tokens: Vec<Token<'t>>,
     next: usize,
-    /// Expressions that are open around the current token.
+    /// The current nesting depth.
     depth: usize,
     source: Source,
-    /// Names at the top of a twin are not looked at.
+    /// Disables validation of top-level field names.
     any_names: bool,
-    /// Names that were written in another way than the hub's own, in the order of the text.
+    /// Names with a non-canonical spelling.
     spellings: Vec<Spelling>,
 }
 
-/// The canonical spelling of a name, and the place where the query spells it otherwise.
+/// A span of the query and its canonical spelling.
 struct Spelling {
-    /// Where it begins, in bytes.
+    /// Byte offset in the query.
     at: usize,
     length: usize,
     meant: &'static str,
 }
 
 impl Query {
-    /// Reads a query.
+    /// Parses a query.
     ///
     /// # Errors
-    /// A text above [`MAX_QUERY_CHARS`] characters, one that is not of the grammar, a name that no twin has at its
-    /// top, or parts that do not go together.
+    /// Fails on more than [`MAX_QUERY_CHARS`] characters, a syntax error, an unknown top-level field or inconsistent
+    /// clauses.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
         Parser::new(text, false)?.query()
     }
 
-    /// Reads a query, and gives its text with names as the hub spells them: other nodes, which may run an earlier
-    /// release, know no other spelling.
+    /// Parses a query and also returns its text with canonical names, the only spelling that earlier releases accept.
     ///
     /// # Errors
-    /// As [`Self::parse`].
+    /// Same as [`Self::parse`].
     pub fn parse_and_spell(text: &str) -> Result<(Self, String), QueryError> {
         let mut parser = Parser::new(text, false)?;
         let query = parser.query()?;
@@ -60,11 +59,11 @@ impl Query {
         Ok((query, spelled))
     }
 
-    /// Reads the target condition of a job or configuration: what follows `WHERE`, or `*` for all. It is about twins of
-    /// `source`, unless it begins with `FROM devices.modules`.
+    /// Parses the target condition of a job or configuration: a `WHERE` expression, or `*` for all. It selects from
+    /// `source` unless it begins with `FROM devices.modules`.
     ///
     /// # Errors
-    /// As [`Self::parse`].
+    /// Same as [`Self::parse`].
     pub(super) fn parse_condition(text: &str, source: Source) -> Result<Self, QueryError> {
         let mut parser = Parser::new(text, false)?;
         parser.source = source;
@@ -95,7 +94,7 @@ impl Query {
         })
     }
 
-    /// Reads a query over documents with any names.
+    /// Parses a query without validating field names.
     #[cfg(test)]
     pub(super) fn parse_any_names(text: &str) -> Result<Self, QueryError> {
         Parser::new(text, true)?.query()
@@ -110,7 +109,7 @@ impl std::str::FromStr for Query {
     }
 }
 
-/// Looks ahead to the collection: paths that stand before it may begin with its name.
+/// Looks ahead to the `FROM` clause, because earlier paths may be prefixed with the collection's name.
 fn source_ahead(tokens: &[Token<'_>]) -> Option<Source> {
     let is = |index: usize, kind: Kind<'_>| {
         tokens
@@ -152,7 +151,7 @@ impl<'t> Parser<'t> {
     }
 
     fn token(&self) -> &Token<'t> {
-        // The last token is never passed.
+        // Never advance past the last token.
         &self.tokens[self.next.min(self.tokens.len() - 1)]
     }
 
@@ -164,7 +163,7 @@ impl<'t> Parser<'t> {
         self.tokens.get(self.next + 1).map(|token| &token.kind)
     }
 
-    /// Where the current token begins, in bytes.
+    /// Returns the byte offset of the current token.
     fn at(&self) -> usize {
         self.token().at
     }
@@ -173,10 +172,10 @@ impl<'t> Parser<'t> {
         QueryError::at(self.text, at, message)
     }
 
-    /// The error for an unexpected token.
+    /// Returns the error for an unexpected token.
     fn expected<T>(&self, what: &str) -> Parsed<T> {
         let found = match self.kind() {
-            Kind::Bad(trouble) => return Err(self.error(self.at(), *trouble)),
+            Kind::Bad(message) => return Err(self.error(self.at(), *message)),
             Kind::Word(word) => (*word).to_owned(),
             Kind::Raw(name) => format!("[[{name}]]"),
             Kind::Text(_) => "a text".to_owned(),
@@ -223,7 +222,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// One or more, with commas between.
+    /// Parses a non-empty comma-separated list.
     fn list<T>(&mut self, one: impl Fn(&mut Self) -> Parsed<T>) -> Parsed<Vec<T>> {
         let mut found = vec![one(self)?];
         while self.take_symbol(",") {

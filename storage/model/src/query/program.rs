@@ -1,4 +1,4 @@
-//! A query made ready for many rows.
+//! Compiled queries.
 
 mod compile;
 mod lookup;
@@ -14,11 +14,11 @@ use crate::id::DeviceId;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Slot(pub usize);
 
-/// A query whose paths are numbered and whose parts are where execution wants them.
+/// A compiled query, with paths resolved to slots.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Program {
     pub source: Source,
-    /// The most rows of the whole answer.
+    /// The row limit across all pages.
     pub top: Option<u64>,
     pub output: Output,
     pub order: Vec<SortKey>,
@@ -50,14 +50,14 @@ pub struct Column<T> {
     pub value: T,
 }
 
-/// A value of a group, by its place among keys or aggregates.
+/// An index into a group's keys or aggregates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GroupTerm {
     Key(usize),
     Aggregate(usize),
 }
 
-/// A key of the order.
+/// A compiled `ORDER BY` key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SortKey {
     pub term: SortTerm,
@@ -79,29 +79,28 @@ pub struct Equality {
 }
 
 impl Program {
-    /// The paths of all slots, by slot number.
+    /// Returns the paths of all slots, by slot number.
     pub fn lookups(&self) -> &[Lookup] {
         &self.lookups
     }
 
-    /// The path of a slot.
+    /// Returns the path of a slot.
     pub fn lookup(&self, slot: Slot) -> &Lookup {
         self.lookups.get(slot.0).unwrap_or(&Lookup::Nothing)
     }
 
-    /// Whether there is a condition.
+    /// Returns whether there is a condition.
     pub fn is_filtered(&self) -> bool {
         self.filter.is_some()
     }
 
-    /// Whether the condition restricts a property to listed values, so that an index could serve it.
+    /// Returns whether the condition restricts a property to listed values, so that an index could serve it.
     pub fn asks_for_values(&self) -> bool {
         let mut slots = self.equalities.iter().map(|equality| equality.slot);
         slots.any(|slot| self.lookup(slot).is_property())
     }
 
-    /// The devices that rows of the answer must belong to, ascending; `None` if the condition names
-    /// none. Texts that are no ids belong to no device.
+    /// Returns the sorted device ids to which the condition restricts the result, if any. Skips invalid ids.
     pub fn named_devices(&self) -> Option<Vec<DeviceId>> {
         let device = Lookup::Field(RootField::DeviceId);
         let named = self
@@ -118,7 +117,7 @@ impl Program {
         Some(devices)
     }
 
-    /// The jobs that records of the answer must belong to, ascending; `None` if the condition names none.
+    /// Returns the sorted job ids to which the condition restricts the result, if any.
     pub fn named_jobs(&self) -> Option<Vec<&str>> {
         let is_job = |equality: &&Equality| matches!(self.lookup(equality.slot), Lookup::Record(names) if names == &["jobId"]);
         let ids = self
@@ -138,8 +137,8 @@ impl Program {
         )
     }
 
-    /// Whether a twin that was never written can be in the answer: not if the condition looks at properties
-    /// only and does not hold where there are none.
+    /// Returns whether a twin that was never written can match. It cannot if the condition reads only properties and
+    /// fails when all are undefined.
     pub fn may_keep_new_twins(&self) -> bool {
         let mut properties_only = true;
         if let Some(filter) = &self.filter {
@@ -148,7 +147,7 @@ impl Program {
         !properties_only || self.keeps(&|_| Value::Undefined)
     }
 
-    /// Whether a row is in the answer; `look` gives the value at a slot.
+    /// Returns whether a row matches. `look` returns the value at a slot.
     pub fn keeps<'v>(&'v self, look: &impl Fn(&Slot) -> Value<'v>) -> bool {
         self.filter
             .as_ref()

@@ -1,4 +1,4 @@
-//! The language as a whole; pieces are tested beside themselves.
+//! End-to-end tests of the query language. Unit tests are in each module.
 
 mod generate;
 mod grammar;

@@ -7,33 +7,27 @@ use super::ast::{Comparison, Literal, TypeTest};
 use super::number::Number;
 use crate::twin::{ArrayRef, ValueRef};
 
-/// A value. Of objects only that they are: neither they nor arrays can be compared.
+/// A value. Objects carry no content, and neither objects nor arrays can be compared.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value<'v> {
-    /// Nothing there, or an operation that means nothing.
+    /// A missing value, or the result of an invalid operation.
     Undefined,
-    /// JSON's null.
     Null,
-    /// True or false.
     Bool(bool),
-    /// A number.
     Number(Number),
-    /// A text.
     Text(Cow<'v, str>),
     /// A list whose elements are not given.
     Array,
     /// A list with its elements.
     List(Elements<'v>),
-    /// An object.
     Object,
 }
 
 /// The elements of a list.
 #[derive(Debug, Clone)]
 pub enum Elements<'v> {
-    /// Of a twin, read where they lie.
+    /// Borrowed from an encoded twin.
     Stored(ArrayRef<'v>),
-    /// Others.
     Values(Vec<Value<'v>>),
 }
 
@@ -57,7 +51,6 @@ impl<'v> Value<'v> {
         value.map_or(Self::Undefined, Self::Bool)
     }
 
-    /// The boolean that this is, if it is one.
     pub fn as_bool(&self) -> Option<bool> {
         match self {
             Self::Bool(value) => Some(*value),
@@ -65,7 +58,6 @@ impl<'v> Value<'v> {
         }
     }
 
-    /// The number that this is, if it is one.
     pub fn as_number(&self) -> Option<Number> {
         match self {
             Self::Number(number) => Some(*number),
@@ -80,12 +72,11 @@ impl<'v> Value<'v> {
         }
     }
 
-    /// Whether it is anything at all.
     pub fn is_defined(&self) -> bool {
         *self != Self::Undefined
     }
 
-    /// Null, boolean, number or text.
+    /// Returns whether this is null, a boolean, a number or a string.
     pub fn is_primitive(&self) -> bool {
         !matches!(
             self,
@@ -93,7 +84,7 @@ impl<'v> Value<'v> {
         )
     }
 
-    /// The order of two primitives of one type; of anything else there is none.
+    /// Compares two primitives of the same type. Returns `None` for any other pair.
     pub(super) fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Null, Self::Null) => Some(Ordering::Equal),
@@ -153,7 +144,7 @@ impl<'v> From<&'v serde_json::Value> for Value<'v> {
 // === impl Elements ===
 
 impl<'v> Elements<'v> {
-    /// Whether one of them equals a primitive; of anything else that is undefined.
+    /// Returns whether the list contains `wanted`, or `None` if it is not a primitive.
     pub(super) fn contain(&self, wanted: &Value<'_>) -> Option<bool> {
         let equals = |value: &Value<'_>| value.compare(wanted).is_some_and(Ordering::is_eq);
         wanted.is_primitive().then(|| match self {

@@ -1,4 +1,4 @@
-//! Which outcomes of a message its sender wants to hear about.
+//! The feedback that a message's sender requests.
 
 use super::FeedbackStatus;
 
@@ -7,7 +7,6 @@ use super::FeedbackStatus;
 /// Source: IoT Hub developer guide, cloud-to-device messages, message feedback.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, bincode::Encode, bincode::Decode)]
 pub enum Acknowledge {
-    /// For none.
     #[default]
     None,
     /// When the device completed it.
@@ -21,7 +20,7 @@ pub enum Acknowledge {
 impl Acknowledge {
     pub const ALL: [Self; 4] = [Self::None, Self::Positive, Self::Negative, Self::Full];
 
-    /// The property's value.
+    /// Returns the property's value.
     pub const fn name(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -31,14 +30,14 @@ impl Acknowledge {
         }
     }
 
-    /// Reads the property's value in any case.
+    /// Parses the property's value, ignoring case.
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
             .find(|one| one.name().eq_ignore_ascii_case(text))
     }
 
-    /// Whether an outcome is one of those that the sender wants to hear about.
+    /// Returns whether the sender requested feedback for `status`.
     pub const fn wants(self, status: FeedbackStatus) -> bool {
         match self {
             Self::None => false,

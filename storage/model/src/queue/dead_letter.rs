@@ -1,15 +1,13 @@
-//! Messages that were given up.
+//! Dead-lettered messages.
 
 use super::{DeadLetterReason, QueuedMessage};
 use crate::time::Timestamp;
 
-/// A message that was given up, kept for people to look at.
+/// An undeliverable message, kept for inspection.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeadLetter {
-    /// Why the message was dead-lettered.
     pub reason: DeadLetterReason,
     /// When the message was dead-lettered.
     pub at: Timestamp,
-    /// As it was.
     pub message: QueuedMessage,
 }

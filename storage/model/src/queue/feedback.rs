@@ -13,7 +13,7 @@ pub struct FeedbackRecord {
     pub identity: Identity,
     /// The generation of the identity that it was sent to.
     pub generation: Generation,
-    /// When the outcome came about.
+    /// When the outcome occurred.
     pub at: Timestamp,
     pub status: FeedbackStatus,
 }
@@ -21,7 +21,7 @@ pub struct FeedbackRecord {
 /// Records that are received, locked and settled together.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct FeedbackBatch {
-    /// When it was put together.
+    /// When the batch was created.
     pub at: Timestamp,
     /// When the batch is dropped unless it was completed.
     pub expires_at: Timestamp,
@@ -34,14 +34,14 @@ pub struct FeedbackBatch {
 /// The result of settling a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BatchFate {
-    /// It waits again.
+    /// Available for redelivery.
     Kept,
-    /// It is gone.
+    /// Removed from the queue.
     Dropped,
 }
 
 impl FeedbackBatch {
-    /// Whether a receiver may take it now.
+    /// Returns whether a receiver may take it now.
     pub fn is_available(&self, at: Timestamp) -> bool {
         at < self.expires_at && self.lock.is_none_or(|lock| !lock.is_valid(at))
     }
@@ -50,7 +50,7 @@ impl FeedbackBatch {
     /// `max_deliveries` times; a rejected one is gone like a completed one.
     ///
     /// # Errors
-    /// [`LockLost`] when the receiver does not hold it; nothing has changed then.
+    /// Returns [`LockLost`], changing nothing, if `token` does not identify a valid lock.
     pub fn settle(
         &mut self,
         token: super::LockToken,

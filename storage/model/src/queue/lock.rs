@@ -16,12 +16,12 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// Whether a receiver may still settle with it.
+    /// Returns whether a receiver may still settle with it.
     pub fn is_valid(&self, at: Timestamp) -> bool {
         at < self.until
     }
 
-    /// Whether it keeps the message from other receivers. Locks end with their session, so unsettled messages
+    /// Returns whether it keeps the message from other receivers. Locks end with their session, so unsettled messages
     /// go to the next session at once. `current` is the device's session.
     pub fn holds(&self, at: Timestamp, current: Option<ConnectionEpoch>) -> bool {
         let is_present = self.receiver == ConnectionEpoch(0) || current == Some(self.receiver);

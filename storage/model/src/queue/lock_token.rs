@@ -1,18 +1,17 @@
-//! The name under which a receiver holds a message.
+//! Lock tokens.
 
 use std::fmt;
 use std::str::FromStr;
 
 use thiserror::Error;
 
-/// Why a text is not a lock token.
+/// The error returned when a string is not a lock token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("a lock token is a uuid")]
 pub struct InvalidLockToken;
 
-/// The name of one lock on one message: a UUID of version 8 (RFC 9562, 5.8), which holds the sequence number
-/// of the locked item, so that it is found without an index, and 62 bits that distinguish the lock from
-/// others.
+/// Identifies a lock on a message. A version 8 UUID (RFC 9562, 5.8) that embeds the item's sequence number, so that no
+/// index is needed, and 62 random bits.
 ///
 /// ```text
 /// byte  0..6   u48  sequence number of what is locked
@@ -33,25 +32,24 @@ const VARIANT: u64 = 1 << 63;
 const GROUPS: [usize; 5] = [8, 4, 4, 4, 12];
 
 impl LockToken {
-    /// The token of a lock on the item at `sequence`; `seed` is random. The low 48 bits of the
-    /// sequence, 12 of the tag and 62 of the seed are kept.
+    /// Returns the token of a lock on the item at `sequence`; `seed` is random. The low 48 bits of the sequence, 12 of
+    /// the tag and 62 of the seed are kept.
     pub const fn new(sequence: u64, tag: u16, seed: u64) -> Self {
         let high = sequence << (64 - SEQUENCE_BITS) | (VERSION | tag & TAG_MASK) as u64;
         let low = VARIANT | seed & SEED_MASK;
         Self(((high as u128) << 64 | low as u128).to_be_bytes())
     }
 
-    /// The sequence number of the locked message or batch.
+    /// Returns the sequence number of the locked message or batch.
     pub const fn sequence(self) -> u64 {
         (u128::from_be_bytes(self.0) >> (128 - SEQUENCE_BITS)) as u64
     }
 
-    /// The tag that it was made with.
     pub const fn tag(self) -> u16 {
         (u128::from_be_bytes(self.0) >> 64) as u16 & TAG_MASK
     }
 
-    /// The bytes of the UUID, in network order (an AMQP delivery tag).
+    /// Returns the bytes of the UUID, in network order (an AMQP delivery tag).
     pub const fn as_bytes(&self) -> &[u8; 16] {
         &self.0
     }
@@ -76,7 +74,7 @@ impl fmt::Display for LockToken {
 impl FromStr for LockToken {
     type Err = InvalidLockToken;
 
-    /// A UUID in its text form, in any case, bare or quoted as an entity tag.
+    /// Parses a UUID, ignoring case. It may be quoted like an entity tag.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let bare = text
             .strip_prefix('"')

@@ -17,20 +17,20 @@ pub struct QueuedMessage {
     pub expires_at: Timestamp,
     /// How often it was abandoned. A lock that times out does not count.
     pub delivery_count: u8,
-    /// For which outcomes its sender wants feedback...
+    /// The outcomes for which the sender wants feedback.
     pub acknowledge: Acknowledge,
-    /// ...and the sender's id for it.
+    /// The sender's message id, reported in feedback.
     pub message_id: Option<String>,
-    /// Whether a receiver had it before: another delivery repeats it.
+    /// Whether the next delivery is a redelivery.
     pub was_delivered: bool,
-    /// The latest lock; a lock that has lapsed stays here until the next one.
+    /// The latest lock, which may have expired.
     pub lock: Option<Lock>,
 }
 
 /// Whether a message can be delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Availability {
-    /// It may have it.
+    /// It can be delivered.
     Ready,
     /// Another receiver holds it.
     Held,
@@ -39,7 +39,7 @@ pub enum Availability {
 }
 
 impl QueuedMessage {
-    /// The message's availability at a moment. A message that is held does not expire: a receiver that
+    /// Returns the message's availability at a moment. A message that is held does not expire: a receiver that
     /// completes it in time has processed it. `current` is the device's session, if it has one.
     pub fn availability(&self, at: Timestamp, current: Option<ConnectionEpoch>) -> Availability {
         if self.lock.is_some_and(|lock| lock.holds(at, current)) {
@@ -57,11 +57,11 @@ impl QueuedMessage {
         std::mem::replace(&mut self.was_delivered, true)
     }
 
-    /// Applies the receiver's settlement. A lock that has not lapsed is honoured even after its session has
-    /// ended, unless another receiver holds the message.
+    /// Applies the receiver's settlement. An unexpired lock is honoured even after its session has ended, unless
+    /// another receiver holds the message.
     ///
     /// # Errors
-    /// [`LockLost`] when the receiver does not hold it; nothing has changed then.
+    /// Returns [`LockLost`], changing nothing, if `token` does not identify a valid lock.
     pub fn settle(
         &mut self,
         token: LockToken,
@@ -90,7 +90,7 @@ impl QueuedMessage {
         })
     }
 
-    /// The record of an outcome, if the sender wants to hear about it.
+    /// Returns the feedback record for an outcome, if the sender requested one.
     pub fn feedback(
         &self,
         identity: &Identity,

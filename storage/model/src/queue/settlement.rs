@@ -7,9 +7,9 @@ use super::DeadLetterReason;
 /// A receiver's disposition of a message that it holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum Settlement {
-    /// It is done with.
+    /// The message was processed.
     Complete,
-    /// Not now: it is to be delivered again.
+    /// The message should be redelivered.
     Abandon,
     /// It cannot be processed.
     Reject,
@@ -18,15 +18,14 @@ pub enum Settlement {
 /// The result of settling a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum Fate {
-    /// It has left the queue.
+    /// Removed from the queue.
     Completed,
-    /// It waits again.
+    /// Available for redelivery.
     Requeued,
-    /// It was given up.
     DeadLettered(DeadLetterReason),
 }
 
-/// The receiver does not hold the message: the lock has lapsed, or the message is gone.
+/// The lock has expired, or the message is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the message is not, or no longer, locked under this token")]
 pub struct LockLost;

@@ -7,9 +7,9 @@
 pub enum FeedbackStatus {
     /// The device completed it.
     Success,
-    /// Its time ran out.
+    /// Its time to live expired.
     Expired,
-    /// It was abandoned as often as a message may be.
+    /// It was abandoned the maximum number of times.
     DeliveryCountExceeded,
     /// The device rejected it.
     Rejected,
@@ -17,12 +17,12 @@ pub enum FeedbackStatus {
     Purged,
 }
 
-/// Why a message was given up.
+/// Why a message was dead-lettered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum DeadLetterReason {
-    /// Its time ran out.
+    /// Its time to live expired.
     Expired,
-    /// It was abandoned as often as a message may be.
+    /// It was abandoned the maximum number of times.
     DeliveryCountExceeded,
     /// A receiver rejected it.
     Rejected,
@@ -37,7 +37,7 @@ impl FeedbackStatus {
         Self::Purged,
     ];
 
-    /// `statusCode` of a record.
+    /// Returns the `statusCode` of a record.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Success => "Success",
@@ -52,7 +52,7 @@ impl FeedbackStatus {
 impl DeadLetterReason {
     pub const ALL: [Self; 3] = [Self::Expired, Self::DeliveryCountExceeded, Self::Rejected];
 
-    /// The status that feedback reports for this reason.
+    /// Returns the status that feedback reports for this reason.
     pub const fn status(self) -> FeedbackStatus {
         match self {
             Self::Expired => FeedbackStatus::Expired,

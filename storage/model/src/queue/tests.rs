@@ -1,4 +1,4 @@
-//! The life of a message, as a table and against a model.
+//! Table-driven and model-based tests of the message lifecycle.
 
 use proptest::prelude::*;
 
@@ -39,7 +39,7 @@ fn locked(expires_at: u64, lock: Lock) -> QueuedMessage {
 }
 
 #[test]
-fn a_message_is_available_by_the_table() {
+fn availability_depends_on_lock_and_expiry() {
     use Availability::{Expired, Held, Ready};
     let (here, gone) = (Some(SESSION), None);
     let table = [
@@ -126,7 +126,7 @@ fn a_message_is_available_by_the_table() {
 }
 
 #[test]
-fn a_settlement_ends_by_the_table() {
+fn each_settlement_has_the_expected_outcome() {
     use DeadLetterReason::{DeliveryCountExceeded, Rejected};
     let held = lock(1, 50, SESSION);
     let (right, wrong) = (held.token, LockToken::new(1, 0, 2));
@@ -246,7 +246,7 @@ fn only_the_first_delivery_is_not_a_repetition() {
 }
 
 #[test]
-fn feedback_tells_the_senders_name_for_the_message_and_its_outcome() {
+fn feedback_carries_the_message_id_and_outcome() {
     let identity: Identity = "d".parse().unwrap();
     for status in FeedbackStatus::ALL {
         let record = message(1)
@@ -337,7 +337,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The rules in other words: who was promised the message, until when, by whom it is still there.
+/// A reference model of the lock, its holder and the abandon count.
 #[derive(Debug, Default)]
 struct Model {
     promised: Option<(u64, u64)>,

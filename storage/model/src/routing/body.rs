@@ -29,8 +29,8 @@ pub enum UnreadableBody {
     NotAnObject,
 }
 
-/// The encoding of a body that these two properties declare to be JSON. Without a content encoding, the type's
-/// `charset` counts: IoT Hub's guide to MQTT prescribes that form.
+/// Returns the body's encoding if these properties declare it as JSON. Falls back to the content type's `charset`, the
+/// form that IoT Hub's MQTT guide prescribes.
 pub(super) fn declared_encoding(
     content_type: Option<&str>,
     encoding: Option<&str>,

@@ -1,6 +1,6 @@
 //! The language of routes' conditions: one three-valued expression over a message and its sender's twin.
 //!
-//! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". `docs/reference/conditions.md` has the rules.
+//! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". See `docs/reference/conditions.md`.
 
 mod evaluate;
 mod expression;
@@ -30,14 +30,14 @@ pub struct Condition {
     reads_twin: bool,
 }
 
-/// What a condition reads of a message. Names are compared without case.
+/// The message fields that a condition can read. Names are case-insensitive.
 pub trait Subject {
     fn application_property(&self, name: &str) -> Option<&str>;
 
-    /// By its name in conditions, without the `$`.
+    /// Looks up a system property by its name in conditions, without the `$`.
     fn system_property(&self, name: &str) -> Option<Cow<'_, str>>;
 
-    /// The body, if content type and encoding declare it JSON and it is.
+    /// Returns the body, if it is declared as JSON and parses.
     fn json_body(&self) -> Option<&Json>;
 }
 
@@ -50,7 +50,7 @@ pub enum Truth {
     Undefined,
 }
 
-/// Why a text is no condition, and where.
+/// A syntax or type error in a condition, with its span.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {}, column {}: {message}", start.line, start.column)]
 pub struct InvalidCondition {
@@ -60,7 +60,7 @@ pub struct InvalidCondition {
     pub end: Place,
 }
 
-/// A place in a condition; lines and characters count from 1.
+/// A 1-based position in a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Place {
     pub line: usize,
@@ -72,10 +72,10 @@ pub struct Place {
 struct Fault(String, Range<usize>);
 
 impl Condition {
-    /// An empty text is true.
+    /// Parses and type-checks a condition. An empty one is always true.
     ///
     /// # Errors
-    /// The first fault of syntax or type.
+    /// Returns the first syntax or type error.
     pub fn parse(text: &str) -> Result<Self, InvalidCondition> {
         let parsed = if text.len() > MAX_CONDITION_BYTES {
             let message = format!("a condition has at most {MAX_CONDITION_BYTES} bytes");
@@ -90,12 +90,12 @@ impl Condition {
         })
     }
 
-    /// Whether it names `$twin`.
+    /// Returns whether it names `$twin`.
     pub fn reads_twin(&self) -> bool {
         self.reads_twin
     }
 
-    /// `twin` is as [`twin_for_conditions`](super::twin_for_conditions) gives it, or null.
+    /// Evaluates the condition. `twin` is the result of [`twin_for_conditions`](super::twin_for_conditions), or null.
     pub fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
         let budget = Cell::new(MAX_CONDITION_WORK_BYTES);
         match self.expression.evaluate(subject, twin, &budget) {
@@ -106,7 +106,7 @@ impl Condition {
         }
     }
 
-    /// The value in a twin, if the whole condition is a path that begins with `$twin`.
+    /// Returns the value in a twin, if the whole condition is a path that begins with `$twin`.
     pub(super) fn twin_value<'t>(&self, twin: &'t Json) -> Option<&'t Json> {
         match &self.expression {
             Expression::Twin(path) => evaluate::follow(twin, path, true),
@@ -114,7 +114,7 @@ impl Condition {
         }
     }
 
-    /// What it gives instead of a truth value, if that is known before it runs.
+    /// Returns the name of the result type, if it is statically known not to be boolean.
     pub(super) fn wrong_result(&self) -> Option<String> {
         (!self.result.fits(Type::Bool)).then(|| self.result.to_string())
     }

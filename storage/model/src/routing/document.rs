@@ -1,4 +1,4 @@
-//! The routing document: IoT Hub's `properties.routing`, with further kinds of endpoints.
+//! The routing document: IoT Hub's `properties.routing`, with additional endpoint kinds.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteSou
 use crate::limits::{MAX_ENDPOINTS, MAX_ENRICHMENTS, MAX_ROUTES, MAX_ROUTING_NAME_CHARS};
 use crate::nearest::{Reach, nearest};
 
-const TAKEN_NAMES: [&str; 2] = [BUILT_IN_ENDPOINT, "fileNotifications"];
+const RESERVED_NAMES: [&str; 2] = [BUILT_IN_ENDPOINT, "fileNotifications"];
 
 /// All endpoints, routes and enrichments of a hub. It is always written as a whole.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
@@ -106,7 +106,7 @@ endpoint_lists! {
 }
 
 impl Endpoints {
-    /// Names are compared without case.
+    /// Looks up an endpoint by name, ignoring case.
     pub fn named(&self, name: &str) -> Option<(EndpointKind, &Endpoint)> {
         self.iter()
             .find(|(_, one)| one.name.eq_ignore_ascii_case(name))
@@ -114,12 +114,12 @@ impl Endpoints {
 }
 
 impl Routing {
-    /// The routes, then the fallback.
+    /// Returns the routes, then the fallback.
     pub fn all_routes(&self) -> impl Iterator<Item = &Route> {
         self.routes.iter().chain(&self.fallback_route)
     }
 
-    /// Whether an enabled route leads to the endpoint.
+    /// Returns whether an enabled route leads to the endpoint.
     pub fn is_routed(&self, endpoint: &str) -> bool {
         self.all_routes().any(|route| route.leads_to(endpoint))
     }
@@ -131,7 +131,7 @@ impl Routing {
         }
     }
 
-    /// Checks all but the endpoints' own members.
+    /// Validates everything except the fields of each endpoint.
     pub(super) fn validate(&self) -> Result<(), InvalidRouting> {
         let endpoints = self.endpoints.iter().map(|(_, one)| one.name.as_str());
         check_names("endpoint", endpoints, MAX_ENDPOINTS)?;
@@ -142,7 +142,7 @@ impl Routing {
         )?;
         let keys = self.enrichments.iter().map(|one| one.key.as_str());
         check_names("enrichment", keys, MAX_ENRICHMENTS)?;
-        if let Some(taken) = TAKEN_NAMES
+        if let Some(taken) = RESERVED_NAMES
             .iter()
             .find(|name| self.endpoints.named(name).is_some())
         {
@@ -209,7 +209,7 @@ impl Routing {
 }
 
 impl InvalidRouting {
-    /// Puts the name of the thing at fault before a reason.
+    /// Returns a function that prefixes a reason with the offending item's kind and name.
     pub fn about(what: &str, name: &str) -> impl FnOnce(String) -> Self {
         move |reason| Self::of(what, name, reason)
     }
@@ -222,11 +222,12 @@ impl InvalidRouting {
 fn check_names<'n>(
     what: &str,
     names: impl Iterator<Item = &'n str>,
-    most: usize,
+    limit: usize,
 ) -> Result<(), InvalidRouting> {
     let mut seen = BTreeSet::new();
     for name in names {
-        let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
+        let is_allowed =
+            |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
         let reason = if name.is_empty()
             || name.len() > MAX_ROUTING_NAME_CHARS
             || !name.chars().all(is_allowed)
@@ -236,8 +237,8 @@ fn check_names<'n>(
             )
         } else if !seen.insert(name.to_ascii_lowercase()) {
             format!("{what} {name}: the name is taken")
-        } else if seen.len() > most {
-            format!("a hub has at most {most} {what}s")
+        } else if seen.len() > limit {
+            format!("a hub has at most {limit} {what}s")
         } else {
             continue;
         };

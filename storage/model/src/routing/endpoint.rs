@@ -1,4 +1,4 @@
-//! An endpoint as the routing document has it. Its [kind](EndpointKind) says which members it may have.
+//! Endpoints in the routing document. The [kind](EndpointKind) determines the allowed fields.
 
 mod check;
 mod connection_parts;
@@ -26,7 +26,7 @@ use crate::time::Timestamp;
 
 macro_rules! endpoint {
     ($($(#[$attribute:meta])* $member:ident $name:literal: $type:ty,)*) => {
-        /// Where routed messages go. The order of members is the encoding.
+        /// A destination of routed messages. The order of fields is the encoding.
         #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
         #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
         pub struct Endpoint {
@@ -37,7 +37,7 @@ macro_rules! endpoint {
                 #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
                 pub $member: Option<$type>,
             )*
-            // Azure's account of where its resource lives, which templates carry.
+            // Azure resource metadata that templates include. Accepted and ignored.
             #[serde(skip_serializing, deserialize_with = "pass_over")]
             id: (),
             #[serde(skip_serializing, deserialize_with = "pass_over")]
@@ -51,7 +51,7 @@ macro_rules! endpoint {
         }
 
         impl Endpoint {
-            /// The names of the optional members that it has.
+            /// Returns the names of the optional fields that are set.
             fn members(&self) -> impl Iterator<Item = &'static str> {
                 [$(self.$member.as_ref().map(|_| $name),)*].into_iter().flatten()
             }
@@ -60,7 +60,7 @@ macro_rules! endpoint {
 }
 
 endpoint! {
-    /// Of Kafka and NATS, several with commas between. A webhook's query is a secret.
+    /// A comma-separated list for Kafka and NATS. A webhook's query string is a secret.
     #[serde(serialize_with = "secrets::serialize_url")]
     url "url": String,
     #[serde(serialize_with = "secrets::serialize_connection_string")]
@@ -68,15 +68,15 @@ endpoint! {
     authentication_type "authenticationType": String,
     entity_path "entityPath": String,
     container_name "containerName": String,
-    /// Of Kafka or MQTT.
+    /// The Kafka or MQTT topic.
     topic "topic": String,
-    /// Of NATS.
+    /// The NATS subject.
     subject "subject": String,
     /// The target of an AMQP link.
     address "address": String,
     table "table": String,
     measurement "measurement": String,
-    /// The address of a store that speaks S3, or stands in for Google's.
+    /// The URL of a store compatible with S3 or Google Cloud Storage.
     service_url "serviceUrl": String,
     region "region": String,
     username "username": String,
@@ -88,7 +88,7 @@ endpoint! {
     credentials "credentials": Secret,
     signing_key "signingKey": Secret,
     headers "headers": BTreeMap<String, Secret>,
-    /// PEM; trusted instead of the machine's authorities.
+    /// PEM certificates to trust instead of the system's CAs.
     ca_certificate "caCertificate": String,
     client_certificate "clientCertificate": String,
     client_key "clientKey": Secret,
@@ -101,7 +101,7 @@ endpoint! {
     /// Events in one request to a webhook.
     #[serde(deserialize_with = "whole_number")]
     max_batch_size "maxBatchSize": u32,
-    /// Larger messages are set aside unsent.
+    /// Larger messages are dead-lettered without being sent.
     #[serde(deserialize_with = "whole_number")]
     max_message_size_in_bytes "maxMessageSizeInBytes": u32,
     /// `earliest` or a time. A new value makes the endpoint begin there again.
@@ -110,10 +110,10 @@ endpoint! {
 }
 
 impl Endpoint {
-    /// The addresses in `url`.
+    /// Returns the addresses in `url`.
     ///
     /// # Errors
-    /// One of them is no URL. The text does not repeat it.
+    /// Fails on an invalid URL. The message does not include the URL.
     pub fn urls(&self) -> Result<Vec<url::Url>, String> {
         self.parse_urls()
             .map_err(|error| format!("url is no URL: {error}"))
@@ -124,11 +124,11 @@ impl Endpoint {
         let is_list = ["kafka", "nats", "tls:"]
             .iter()
             .any(|scheme| given.starts_with(scheme));
-        let parts = given.split(|sign| is_list && sign == ',');
+        let parts = given.split(|character| is_list && character == ',');
         parts.map(|part| part.trim().parse()).collect()
     }
 
-    /// The time in `startAt`.
+    /// Returns the time in `startAt`.
     pub(super) fn start_time(&self) -> Result<Option<Timestamp>, InvalidEndpoint> {
         match self.start_at.as_deref() {
             None => Ok(None),
@@ -140,14 +140,14 @@ impl Endpoint {
     }
 }
 
-/// As the document shows it, so without secrets.
+/// Prints the JSON form, which masks secrets.
 impl std::fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&serde_json::to_string(self).map_err(|_| std::fmt::Error)?)
     }
 }
 
-/// `date +%z` prints an offset as `+0000`.
+/// Converts an offset such as `+0000`, as printed by `date +%z`, to `+00:00`.
 fn with_colon_in_offset(time: &str) -> String {
     match time.rsplit_once(['+', '-']) {
         Some((_, offset)) if offset.len() == 4 && offset.is_ascii() => {

@@ -47,7 +47,7 @@ enum Mistake {
     LostTwin(String),
 }
 
-/// Checks what `document` has and `stored` does not.
+/// Checks the conditions and enrichment values that are new relative to `stored`.
 pub(super) fn check(document: &Routing, stored: &Routing) -> Result<(), InvalidRouting> {
     for route in document.all_routes() {
         let is_stored = stored
@@ -93,7 +93,7 @@ fn in_value(value: &str) -> Option<Mistake> {
         .then(|| Mistake::NotReplaced(value.to_owned()))
 }
 
-/// The system property that a name is, or is close to.
+/// Returns the system property that `given` names or resembles.
 fn system_name(given: &str) -> Option<&'static str> {
     let exact = SYSTEM_NAMES.map(|name| (name, name)).into_iter();
     let known = exact

@@ -1,4 +1,5 @@
-//! A lane is one endpoint in one partition: its place in the stream, and how it fares.
+//! The replicated offset and health of a route worker (`Lane` in type names), which serves one endpoint in one
+//! partition.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,25 +11,26 @@ use crate::limits::{MAX_FAILURE_REASON_CHARS, MAX_SET_ASIDE};
 use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
 
-/// A lane is dead after failing for this long, and degraded for this long after it has passed a message over.
-const HOUR: Duration = Duration::from_secs(3600);
+/// An endpoint is dead after failing for this long, and degraded for this long after dead-lettering or losing a
+/// message.
+const HEALTH_WINDOW: Duration = Duration::from_secs(3600);
 
-/// The same in all partitions of a hub, and never used again.
+/// Identifies an endpoint's route workers. The same in all partitions of a hub, and never reused.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct LaneId(pub u64);
 
-/// Where an endpoint's lanes begin.
+/// The starting point of an endpoint's route workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct LaneStart {
     pub id: LaneId,
-    /// The first event is the first one enqueued at or after it.
+    /// Delivery starts with the first event enqueued at or after this time.
     pub from: Timestamp,
 }
 
-/// The replicated state of a lane.
+/// The replicated state of a route worker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LaneRecord {
-    /// Everything before it is delivered, set aside, lost or not meant for the endpoint.
+    /// The next event to process. Earlier ones were delivered, dead-lettered, lost or not selected.
     pub next: SequenceNumber,
     /// The file that is being completed.
     pub seal: Option<Seal>,
@@ -37,16 +39,16 @@ pub struct LaneRecord {
     /// The first failure since the last success.
     pub failing_since: Option<Timestamp>,
     pub last_failure: Option<(Timestamp, Failure)>,
-    /// The latest ones, oldest first.
+    /// The most recent dead letters, oldest first.
     pub set_aside: VecDeque<SetAside>,
     pub set_aside_count: u64,
-    /// Events that retention took before the lane had read them.
+    /// Events that retention deleted before the worker read them.
     pub lost_count: u64,
     pub last_lost_at: Timestamp,
 }
 
-/// The range of events in a file. It is in the log before the file can be seen, so whoever writes the file, however
-/// late, gives it the same name and the same events.
+/// The range of events in a file. Committed before the file becomes visible, so that every writer, even a stale one,
+/// produces the same name and events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Seal {
     pub first: SequenceNumber,
@@ -55,7 +57,7 @@ pub struct Seal {
     pub end: SequenceNumber,
 }
 
-/// A message that its endpoint can never take. It stays in the stream.
+/// A dead letter: a message that its endpoint can never accept. It stays in the stream.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetAside {
     pub sequence: SequenceNumber,
@@ -63,14 +65,14 @@ pub struct SetAside {
     pub reason: String,
 }
 
-/// Why an endpoint takes nothing at the moment. The lane tries again.
+/// A delivery failure that the route worker retries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[error("{reason}")]
 pub struct Failure {
     pub kind: FailureKind,
     /// Without secrets.
     pub reason: String,
-    /// The pause that the endpoint has asked for.
+    /// The backoff that the endpoint requested.
     pub retry_after: Option<Duration>,
 }
 
@@ -92,16 +94,16 @@ pub enum Health {
     /// Nothing was tried yet.
     Unknown,
     Healthy,
-    /// Some lanes fail, or a message was set aside or lost within the last hour.
+    /// Some workers are failing, or a message was dead-lettered or lost within the last hour.
     Degraded,
-    /// No lane has succeeded since the first one began to fail.
+    /// No worker has succeeded since the first one began to fail.
     Unhealthy,
     /// Unhealthy for an hour.
     Dead,
 }
 
 impl LaneRecord {
-    /// Orders the records of one lane.
+    /// Returns a key that orders one worker's records by progress.
     pub fn progress(&self) -> (SequenceNumber, bool) {
         (self.next, self.seal.is_some())
     }
@@ -138,13 +140,13 @@ impl LaneRecord {
         self.set_aside_count += 1;
     }
 
-    /// Moves to `begin` if retention has passed the lane.
+    /// Advances to `begin` if retention has deleted unread events, counting them as lost.
     pub fn skip_to(&mut self, begin: SequenceNumber, now: Timestamp) {
         let lost = begin.get().saturating_sub(self.next.get());
         if lost > 0 {
             (self.next, self.last_lost_at) = (begin, now);
             self.lost_count += lost;
-            // A sealed file may be there whole; its rest must not take its name.
+            // The sealed file may already exist in full; a partial one must not overwrite it.
             self.seal = None;
         }
     }
@@ -161,13 +163,13 @@ impl Failure {
 }
 
 impl Health {
-    /// Of an endpoint with these lanes.
+    /// Derives an endpoint's health from the records of its route workers.
     pub fn of(lanes: &[&LaneRecord], now: Timestamp) -> Self {
         let tried = lanes.iter().filter(|lane| !lane.last_attempt_at.is_never());
         let first_failure = lanes.iter().filter_map(|lane| lane.failing_since).min();
         let last_success = lanes.iter().map(|lane| lane.last_success_at).max();
-        let is_recent = |at: Timestamp| !at.is_never() && now.since(at) < HOUR;
-        let has_passed_over = |lane: &&LaneRecord| {
+        let is_recent = |at: Timestamp| !at.is_never() && now.since(at) < HEALTH_WINDOW;
+        let has_skipped = |lane: &&LaneRecord| {
             is_recent(lane.last_lost_at)
                 || lane.set_aside.back().is_some_and(|one| is_recent(one.at))
         };
@@ -175,14 +177,14 @@ impl Health {
             Some(since) if last_success > Some(since) => Self::Degraded,
             Some(since) if is_recent(since) => Self::Unhealthy,
             Some(_) => Self::Dead,
-            None if lanes.iter().any(has_passed_over) => Self::Degraded,
+            None if lanes.iter().any(has_skipped) => Self::Degraded,
             None if tried.count() == 0 => Self::Unknown,
             None => Self::Healthy,
         }
     }
 }
 
-/// One line of bounded length.
+/// Collapses whitespace and truncates `reason` to one short line.
 pub(super) fn shorten(reason: &str) -> String {
     let words: Vec<_> = reason.split_whitespace().collect();
     words

@@ -13,7 +13,7 @@ use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
 use crate::twin::{TwinRef, TwinSection};
 
-/// A decoded event with its place in the stream.
+/// A decoded event with its position in the stream.
 #[derive(Debug)]
 pub struct Message {
     pub partition: PartitionId,
@@ -24,7 +24,7 @@ pub struct Message {
     pub event: Event,
     generation: Generation,
     auth: AuthMethod,
-    /// Parsed when the first condition names it.
+    /// Parsed lazily, when a condition first reads `$body`.
     body: OnceLock<Option<Json>>,
 }
 
@@ -40,7 +40,7 @@ pub struct RoutedMessage {
 
 impl Message {
     /// # Errors
-    /// The record is damaged.
+    /// Fails if the record is corrupt.
     pub fn decode(
         partition: PartitionId,
         sequence: SequenceNumber,
@@ -60,26 +60,26 @@ impl Message {
         })
     }
 
-    /// `{partition}-{sequence}`: unique in its hub, and the same whenever it is sent again.
+    /// Returns `{partition}-{sequence}`: unique in its hub, and the same whenever it is sent again.
     pub fn id(&self) -> String {
         format!("{}-{}", self.partition, self.sequence)
     }
 
-    /// The system properties under the names that conditions and files have for them.
+    /// Returns the system properties under the names that conditions and files have for them.
     pub fn system_properties(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
-        let vouched = VOUCHED
+        let from_hub = HUB_PROPERTIES
             .iter()
             .filter_map(|(name, read)| Some((*name, read(self)?)));
         let sent = self.event.system.iter();
-        vouched.chain(sent.map(|(property, value)| (routing_name(*property), value.into())))
+        from_hub.chain(sent.map(|(property, value)| (routing_name(*property), value.into())))
     }
 
-    /// The body as text, if content type and encoding declare it JSON. It may still be none.
+    /// Returns the decoded body if it is declared as JSON. Does not check that it parses.
     pub fn declared_json(&self) -> Option<Cow<'_, str>> {
         self.declared_encoding()?.decode(&self.event.body)
     }
 
-    /// Why `$body` is undefined for this message, if it is.
+    /// Returns why `$body` is undefined for this message, if it is.
     pub fn body_fault(&self) -> Option<UnreadableBody> {
         let Some(encoding) = self.declared_encoding() else {
             return Some(UnreadableBody::Undeclared);
@@ -102,7 +102,7 @@ impl Message {
         )
     }
 
-    /// The body as text: in the declared encoding, or else in UTF-8.
+    /// Returns the body as text: in the declared encoding, or else in UTF-8.
     pub fn text(&self) -> Option<Cow<'_, str>> {
         let plain = || TextEncoding::Utf8.decode(&self.event.body);
         self.declared_json().or_else(plain)
@@ -111,8 +111,8 @@ impl Message {
 
 type ReadProperty = fn(&Message) -> Option<Cow<'_, str>>;
 
-/// The system properties that the hub vouches for.
-const VOUCHED: [(&str, ReadProperty); 5] = [
+/// The system properties that only the hub sets.
+const HUB_PROPERTIES: [(&str, ReadProperty); 5] = [
     ("connectionDeviceId", |it| {
         Some(it.sender.device.as_str().into())
     }),
@@ -146,7 +146,7 @@ impl Subject for Message {
     }
 
     fn system_property(&self, name: &str) -> Option<Cow<'_, str>> {
-        if let Some((_, read)) = VOUCHED
+        if let Some((_, read)) = HUB_PROPERTIES
             .iter()
             .find(|(key, _)| key.eq_ignore_ascii_case(name))
         {
@@ -166,7 +166,7 @@ impl Subject for Message {
 // === impl RoutedMessage ===
 
 impl RoutedMessage {
-    /// Application properties, then enrichments. A property without a value is empty.
+    /// Returns application properties, then enrichments. A property without a value is empty.
     pub fn properties(&self) -> impl Iterator<Item = (&str, &str)> {
         let added = self.enrichments.iter();
         let added = added.map(|(key, value)| (key.as_str(), value.as_str()));
@@ -176,7 +176,7 @@ impl RoutedMessage {
             .chain(added)
     }
 
-    /// As [`Event::size`], with the enrichments.
+    /// Like [`Event::size`], with the enrichments.
     pub fn size(&self) -> usize {
         let added = self.enrichments.iter();
         self.message.event.size()
@@ -200,7 +200,7 @@ impl std::ops::Deref for RoutedMessage {
     }
 }
 
-/// The parts of a twin that `$twin` reaches.
+/// Returns the parts of a twin that `$twin` reaches.
 pub fn twin_for_conditions(twin: TwinRef<'_>) -> Json {
     json!({
         "tags": twin.section(TwinSection::Tags),

@@ -1,4 +1,4 @@
-//! A hub's stored routing, and how a new document follows the one before.
+//! A hub's stored routing and its updates.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +15,13 @@ use crate::event::EventSources;
 use crate::limits::MAX_ROUTING_BYTES;
 use crate::time::Timestamp;
 
-/// A valid document, with its version and the lanes that it has begun.
+/// A validated routing document, with its version and the starting points of its route workers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct HubRouting {
     pub document: Routing,
     /// Grows with every change; zero for a hub that never had one.
     pub etag: ETag,
-    /// By the endpoint's name in lower case. An entry outlives the endpoint's routes, so that `startAt` counts once.
+    /// Keyed by lower-case endpoint name. An entry outlives the endpoint's routes, so `startAt` applies only once.
     ///
     /// It also has a [mark](confinement_mark) for each confined endpoint, and [one](short_ids_mark) for the endpoint
     /// with short ids. Release 0.2 reads and ignores them.
@@ -30,12 +30,12 @@ pub struct HubRouting {
 }
 
 impl HubRouting {
-    /// The next version, with this document. Masks stand for the secrets of this one.
+    /// Returns the next version, containing `document`. Masked secrets are filled in from this version.
     ///
-    /// An endpoint gets new lanes with its first enabled route, and with a new `startAt`.
+    /// An endpoint gets new route workers with its first enabled route, and when `startAt` changes.
     ///
     /// # Errors
-    /// The document's first fault.
+    /// Returns the first validation error.
     pub fn revise(&self, mut document: Routing, now: Timestamp) -> Result<Self, InvalidRouting> {
         if let Some(fallback) = &mut document.fallback_route {
             FALLBACK_NAME.clone_into(&mut fallback.name);
@@ -101,7 +101,7 @@ impl HubRouting {
         }
     }
 
-    /// The endpoints to which an enabled route leads.
+    /// Returns the endpoints to which an enabled route leads.
     pub fn routed_endpoints(&self) -> impl Iterator<Item = (LaneStart, EndpointKind, &Endpoint)> {
         let all = self.document.endpoints.iter();
         all.filter(|(_, endpoint)| self.document.is_routed(&endpoint.name))
@@ -114,7 +114,7 @@ impl HubRouting {
             })
     }
 
-    /// `configured`, and the hub's own events that enabled routes ask for.
+    /// Returns `configured` plus the hub event sources that enabled routes need.
     pub fn event_sources(&self, configured: EventSources) -> EventSources {
         let routes = self.document.routes.iter();
         routes
@@ -124,19 +124,19 @@ impl HubRouting {
             })
     }
 
-    /// Its share of the meta group's row.
+    /// Returns the encoded size in the meta group.
     pub fn stored_bytes(&self) -> usize {
         codec::encode(1, self).len()
     }
 
-    /// Whether the rules that keep a further hub away from the nodes' addresses and from others' folders are enforced
-    /// for an endpoint. They are not for one that release 0.2 stored, until it is pointed somewhere else.
+    /// Returns whether an endpoint is subject to the rules that keep additional hubs from reaching the nodes' addresses
+    /// and other hubs' folders. Endpoints stored by release 0.2 are exempt until their server changes.
     pub fn is_confined(&self, endpoint: &str) -> bool {
         self.lanes.contains_key(&confinement_mark(endpoint))
     }
 
-    /// Whether a NATS endpoint's message ids lack its name, as those of release 0.2 do, so that a stream recognizes
-    /// repeats across the upgrade. Only the first one that 0.2 stored has such ids: no other one inherits them.
+    /// Returns whether a NATS endpoint omits its name from message ids, as release 0.2 did, so that deduplication works
+    /// across the upgrade. Only the first NATS endpoint stored by 0.2 does; no other inherits this.
     pub fn has_short_ids(&self, endpoint: &str) -> bool {
         if self.identity().is_some() {
             return self.lanes.contains_key(&short_ids_mark(endpoint));
@@ -146,13 +146,14 @@ impl HubRouting {
         first.is_some_and(|(_, first)| first.name.eq_ignore_ascii_case(endpoint))
     }
 
-    /// Tells this hub from all others, also after it is renamed or restored: the time of its first routing, as far as
-    /// that is known. None for a routing that release 0.2 stored.
+    /// Returns a hub identifier that survives renames and restores: the earliest known time of its routing. `None` for
+    /// a routing stored by release 0.2.
     pub fn identity(&self) -> Option<Timestamp> {
         Some(self.lanes.get(&confinement_mark(""))?.from)
     }
 
-    /// Each has the hub's [identity](Self::identity), and one without a name keeps it while there is no endpoint.
+    /// Returns a marker for each confined endpoint. Markers carry the hub's [identity](Self::identity); an unnamed one
+    /// preserves it when there are no endpoints.
     fn confinement_marks(&self, document: &Routing, now: Timestamp) -> BTreeMap<String, LaneStart> {
         let confined = document.endpoints.iter().filter(|(kind, endpoint)| {
             let is_same = |stored| endpoint.stays_with(stored);
@@ -170,7 +171,7 @@ impl HubRouting {
             .collect()
     }
 
-    /// Brings an endpoint into its stored form, with its secrets, and checks it.
+    /// Normalizes an endpoint, restores its masked secrets and validates it.
     fn complete(&self, kind: EndpointKind, endpoint: &mut Endpoint) -> Result<(), InvalidEndpoint> {
         let stored = self.stored(kind, endpoint);
         let without_query = |endpoint: &Endpoint| {
@@ -191,12 +192,12 @@ impl HubRouting {
     }
 }
 
-/// No endpoint has such a name.
+/// Returns the key that marks an endpoint as confined. `!` cannot occur in an endpoint name.
 fn confinement_mark(endpoint: &str) -> String {
     format!("!{}", endpoint.to_ascii_lowercase())
 }
 
-/// No endpoint has such a name either.
+/// Returns the key that marks an endpoint as using short ids. `#` cannot occur in an endpoint name.
 fn short_ids_mark(endpoint: &str) -> String {
     format!("#{}", endpoint.to_ascii_lowercase())
 }

@@ -21,7 +21,7 @@ pub struct Route {
     pub name: String,
     #[serde(default)]
     pub source: RouteSource,
-    /// Absent is true.
+    /// `None` matches every message.
     #[serde(default)]
     pub condition: Option<String>,
     /// Exactly one.
@@ -51,7 +51,7 @@ pub enum RouteSource {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Enrichment {
     pub key: String,
-    /// `$iothubname`, a path that begins with `$twin`, or any other text as it is.
+    /// `$iothubname`, a path that begins with `$twin`, or a literal string.
     pub value: String,
     pub endpoint_names: Vec<String>,
 }
@@ -62,7 +62,7 @@ fn enabled() -> bool {
 
 impl Route {
     /// # Errors
-    /// The condition's first fault.
+    /// Returns the first syntax or type error.
     pub fn compile(&self) -> Result<Condition, InvalidCondition> {
         Condition::parse(self.condition.as_deref().unwrap_or_default())
     }
@@ -73,7 +73,7 @@ impl Route {
 }
 
 impl Enrichment {
-    /// The value as a path into the twin; none if it does not begin like one.
+    /// Parses the value as a twin path. Returns `None` unless it begins with `$twin.`.
     pub(super) fn twin_path(&self) -> Option<Result<Condition, InvalidCondition>> {
         let begin = self.value.get(.."$twin.".len())?;
         begin
@@ -111,7 +111,7 @@ impl RouteSource {
 impl FromStr for RouteSource {
     type Err = String;
 
-    /// In any case.
+    /// Parses a source name, ignoring case.
     fn from_str(text: &str) -> Result<Self, String> {
         let names = Self::ALL.map(|source| format!("{source:?}"));
         let place = names

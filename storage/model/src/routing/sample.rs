@@ -1,4 +1,4 @@
-//! A made-up message on which a condition is tried.
+//! Sample messages for testing conditions.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// System properties have their names in conditions. The body counts as written in the declared encoding.
+    /// Creates a sample. `system` uses the property names of conditions, and `body` is already decoded.
     pub fn new(
         body: &str,
         application: BTreeMap<String, String>,
@@ -37,7 +37,7 @@ impl Sample {
         }
     }
 
-    /// Why `$body` is undefined for this message, if it is.
+    /// Returns why `$body` is undefined for this message, if it is.
     pub fn body_fault(&self) -> Option<UnreadableBody> {
         self.body.as_ref().err().cloned()
     }

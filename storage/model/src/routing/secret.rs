@@ -5,10 +5,10 @@ use std::fmt;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Stands for a secret in every answer. In a request it means that the stored one stays.
+/// Replaces a secret in responses. In a request, it keeps the stored secret.
 pub const MASK: &str = "****";
 
-/// A text that is stored, but neither printed nor serialized.
+/// A string that is stored, but masked by `Debug` and serde.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Secret(String);
 
@@ -34,7 +34,7 @@ impl Serialize for Secret {
     }
 }
 
-/// The derived error would repeat a number that was meant as a password.
+/// Not derived, because the derived error would echo a password given as a number.
 impl<'de> Deserialize<'de> for Secret {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         match serde_json::Value::deserialize(deserializer)? {

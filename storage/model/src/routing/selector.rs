@@ -14,7 +14,7 @@ use crate::event::MessageSource;
 #[derive(Debug)]
 pub struct Selector {
     routes: Vec<CompiledRoute>,
-    /// If the fallback leads here: that route, and all enabled ones, none of which may match.
+    /// The fallback route, if it targets this endpoint, and all enabled routes, none of which may match.
     fallback: Option<(CompiledRoute, Vec<CompiledRoute>)>,
     enrichments: Vec<CompiledEnrichment>,
 }
@@ -29,13 +29,13 @@ struct CompiledRoute {
 #[derive(Debug)]
 struct CompiledEnrichment {
     key: String,
-    /// Also the value for a path that the twin lacks, as in IoT Hub.
+    /// The literal value. Also used when the twin lacks `path`, as in IoT Hub.
     text: String,
     path: Option<Condition>,
 }
 
 impl Selector {
-    /// For an endpoint of a valid document; `hub` is the value of `$iothubname`.
+    /// Compiles the selector for an endpoint of a validated document. `hub` is the value of `$iothubname`.
     pub fn new(routing: &Routing, endpoint: &str, hub: &str) -> Self {
         let compile_all = |wanted: &dyn Fn(&Route) -> bool| {
             let routes = routing.routes.iter().filter(|route| wanted(route));
@@ -58,7 +58,7 @@ impl Selector {
         }
     }
 
-    /// Whether [`Selector::select`] needs the sender's twin.
+    /// Returns whether [`Selector::select`] needs the sender's twin.
     pub fn reads_twin(&self) -> bool {
         let of_fallback = self
             .fallback
@@ -71,8 +71,8 @@ impl Selector {
             || self.enrichments.iter().any(|one| one.path.is_some())
     }
 
-    /// The message for this endpoint, once however many routes match. `on_undefined` is told each route of the
-    /// endpoint whose condition is undefined.
+    /// Returns the enriched message if any route matches. Calls `on_undefined` with the name of each evaluated route
+    /// whose condition is undefined.
     pub fn select(
         &self,
         message: &Arc<Message>,

@@ -18,7 +18,7 @@ fn hub() -> HubName {
     HubName::parse("hub.example").unwrap()
 }
 
-/// A token for this `sr`, otherwise valid.
+/// Returns a token for this `sr`, otherwise valid.
 fn token(sr: &str) -> SasToken {
     SasToken::parse(&sign(sr, &key(), Timestamp::from_secs(1_795_248_000), None)).unwrap()
 }
@@ -225,7 +225,7 @@ fn an_unencoded_resource_is_read_like_an_encoded_one() {
 }
 
 #[test]
-fn an_api_version_behind_the_resource_is_stripped() {
+fn an_api_version_after_the_resource_is_stripped() {
     for end in ["%2Fapi-version%3D2016-11-14", "/?api-version=2016-11-14"] {
         let token = token(&format!("hub.example%2Fdevices%2Fa{end}"));
         assert!(token.covers(&hub(), &["devices", "a"]), "{end}");

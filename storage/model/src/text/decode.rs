@@ -1,4 +1,4 @@
-//! From bytes to text, whatever the editor or shell that saved them.
+//! Encoding detection and decoding of text.
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use thiserror::Error;
@@ -6,10 +6,10 @@ use thiserror::Error;
 /// Bytes needed to detect an encoding: two characters of UTF-16.
 const HEAD_BYTES: usize = 4;
 
-/// Why bytes are not text that can be read. Lines are counted from 1.
+/// A text decoding error. Lines are 1-based.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidText {
-    /// Windows calls its one-byte encodings ANSI; they have no mark, and cannot be told apart.
+    /// Windows calls its single-byte encodings ANSI. They have no byte order mark and cannot be distinguished.
     #[error(
         "line {line} is not UTF-8 but probably ANSI (Windows-1252): save the file as UTF-8, or convert it with `iconv -f WINDOWS-1252 -t UTF-8`"
     )]
@@ -17,7 +17,7 @@ pub enum InvalidText {
         /// The line with the first such byte.
         line: u64,
     },
-    #[error("line {line} is damaged: the text begins as UTF-16 and does not go on so")]
+    #[error("line {line} is damaged: invalid UTF-16")]
     NotUtf16 {
         /// The line with the first such character.
         line: u64,
@@ -26,10 +26,10 @@ pub enum InvalidText {
     Binary(&'static str),
 }
 
-/// Turns bytes into text piece by piece.
+/// A streaming text decoder.
 ///
-/// Reads UTF-8 and UTF-16, with a byte order mark or without. Lines end with `\n` in what comes out;
-/// byte order marks at the begin, and zero bytes that fill up a block at the end, are left out.
+/// Accepts UTF-8 and UTF-16, with or without a byte order mark. Normalizes line endings to `\n`, and strips leading
+/// byte order marks and trailing NUL padding.
 #[derive(Debug, Default)]
 pub struct Decoder {
     /// The first bytes, until there are enough to detect the encoding.
@@ -42,18 +42,18 @@ struct Begun {
     decoder: encoding_rs::Decoder,
     /// Lines that ended so far.
     lines: u64,
-    /// Nothing but marks has come.
+    /// Only byte order marks have been seen so far.
     at_start: bool,
-    /// The last character was a carriage return: a line feed behind it belongs to it.
+    /// The last character was a carriage return, so a following line feed is skipped.
     after_return: bool,
-    /// Zero characters came last.
+    /// The input so far ends in NULs.
     padding: bool,
 }
 
-/// The text of bytes that are there as a whole.
+/// Decodes a complete input.
 ///
 /// # Errors
-/// The bytes are not text, or their encoding cannot be detected.
+/// Fails if the bytes are not text, or their encoding cannot be detected.
 pub fn decode(bytes: &[u8]) -> Result<String, InvalidText> {
     let (mut decoder, mut text) = (Decoder::default(), String::new());
     decoder.push(bytes, &mut text)?;
@@ -64,10 +64,10 @@ pub fn decode(bytes: &[u8]) -> Result<String, InvalidText> {
 // === impl Decoder ===
 
 impl Decoder {
-    /// Appends the text of further bytes to `out`.
+    /// Decodes the next chunk into `out`.
     ///
     /// # Errors
-    /// As for [`decode`]. The decoder is of no use afterwards.
+    /// Fails like [`decode`], after which the decoder must not be used.
     pub fn push(&mut self, bytes: &[u8], out: &mut String) -> Result<(), InvalidText> {
         if let Some(begun) = &mut self.begun {
             return begun.push(bytes, false, out);
@@ -82,7 +82,7 @@ impl Decoder {
     /// Appends the buffered rest at the end of the input.
     ///
     /// # Errors
-    /// The last character is not whole, or as for [`decode`].
+    /// Fails like [`decode`], or if the last character is incomplete.
     pub fn finish(mut self, out: &mut String) -> Result<(), InvalidText> {
         match &mut self.begun {
             Some(begun) => begun.push(&[], true, out),
@@ -103,7 +103,7 @@ impl Decoder {
     }
 }
 
-/// JSON, TOML, PEM and tables begin with two ASCII characters; in UTF-16 each has a zero byte.
+/// Detects the encoding. JSON, TOML, PEM and tables begin with two ASCII characters, each with a zero byte in UTF-16.
 fn encoding_of(head: &[u8]) -> Result<&'static Encoding, InvalidText> {
     let binary = |what| Err(InvalidText::Binary(what));
     match head {
@@ -149,7 +149,7 @@ impl Begun {
         Ok(())
     }
 
-    /// Takes marks, padding and carriage returns out of the appended text, and counts its lines.
+    /// Strips byte order marks and padding from `out[from..]`, normalizes its line endings and counts its lines.
     fn tidy(&mut self, from: usize, out: &mut String) {
         let new = &out[from..];
         let marked = self.at_start && new.starts_with('\u{feff}');
@@ -175,7 +175,7 @@ impl Begun {
             let end = rest.find(['\r', '\0']).unwrap_or(rest.len());
             let (text, special) = rest.split_at(end);
             if !text.is_empty() {
-                // Zero characters with text behind them are no padding; one says as much as many.
+                // NULs followed by text are not padding; keep one for the whole run.
                 if std::mem::take(&mut self.padding) {
                     out.push('\0');
                 }

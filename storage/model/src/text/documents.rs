@@ -1,7 +1,7 @@
-//! Many JSON documents in one text, however they are strung together.
+//! A streaming parser for sequences of JSON documents in several layouts.
 //!
 //! ```text
-//!  one a line │ over several lines │ one behind the other │ in a list │ commas between or behind
+//!  one per line │ multi-line │ concatenated │ in a list │ separating or trailing commas
 //!  in the quotes of a spreadsheet's column │ a table with a header │ `az iot hub state export`
 //!      └─► Documents ─► Found::Document, each on one line │ Found::Fault, and on with the next one
 //! ```
@@ -26,7 +26,7 @@ use value::{Broken, on_one_line, value};
 /// The size limit of one document, in bytes.
 const MAX_DOCUMENT_BYTES: usize = 16 << 20;
 
-/// A document of more bytes is long.
+/// Above this size, an incomplete document is reparsed only after growing by half.
 const LONG_BYTES: usize = 256;
 
 /// A JSON document without line ends.
@@ -41,11 +41,11 @@ pub struct Document {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found {
     Document(Document),
-    /// Something that should be a document. It is passed over.
+    /// An invalid document, which is skipped.
     Fault(InvalidDocument),
 }
 
-/// Why a text holds no documents at all, or none from some place on.
+/// An unrecoverable input error.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Unreadable {
     #[error(
@@ -63,7 +63,7 @@ pub enum Unreadable {
     Endless { line: u64 },
 }
 
-/// Finds documents in text that comes piece by piece.
+/// Extracts documents from streamed text.
 #[derive(Debug, Default)]
 pub struct Documents {
     cursor: Cursor,
@@ -71,9 +71,9 @@ pub struct Documents {
     /// The number of unread bytes needed before parsing is tried again.
     wanted: usize,
     form: Form,
-    /// Something was found.
+    /// Whether the input's format has been detected.
     begun: bool,
-    /// Documents do not stand on one line each.
+    /// Whether the input is anything other than one document per line.
     spread: bool,
     /// The line of the latest document.
     latest: u64,
@@ -88,8 +88,7 @@ enum Form {
     List {
         line: u64,
     },
-    /// Behind a fault: lines are passed over up to one that may begin a document, and is not indented more
-    /// than the one that was wrong.
+    /// Error recovery: skip to a line that may start a document and is indented no more than the invalid one.
     Lost {
         indent: usize,
         list: Option<u64>,
@@ -101,21 +100,21 @@ enum Form {
 // === impl Documents ===
 
 impl Documents {
-    /// Takes in more text, as a [`Decoder`](super::Decoder) gives it.
+    /// Appends output from a [`Decoder`](super::Decoder).
     pub fn push(&mut self, text: &str) {
         self.cursor.push(text);
     }
 
-    /// No more text comes.
+    /// Marks the end of the input.
     pub fn end(&mut self) {
         self.ended = true;
         self.wanted = 0;
     }
 
-    /// The next document or fault; none when more text is needed, or everything has been read.
+    /// Returns the next document or recoverable error, or `None` if more input is needed or all is consumed.
     ///
     /// # Errors
-    /// From here on nothing can be made of the text.
+    /// Fails if the rest of the input cannot be parsed.
     pub fn next_found(&mut self) -> Result<Option<Found>, Unreadable> {
         if let Some(document) = self.ready.pop_front() {
             return Ok(Some(Found::Document(document)));
@@ -134,7 +133,7 @@ impl Documents {
                 let line = self.cursor.line();
                 return Err(Unreadable::Endless { line });
             }
-            // A long document is not read again with every piece of it.
+            // Avoid reparsing a long document after every chunk.
             self.wanted = rest + if rest > LONG_BYTES { rest / 2 } else { 1 };
         } else {
             self.wanted = 0;
@@ -142,12 +141,12 @@ impl Documents {
         Ok(found)
     }
 
-    /// Whether every document so far stood on a line of its own.
+    /// Returns whether every document so far was on its own line.
     pub fn one_a_line(&self) -> bool {
         !self.spread
     }
 
-    /// The names of the text's parts that were skipped because they are not devices.
+    /// Returns the names of the text's parts that were skipped because they are not devices.
     pub fn passed_over(&self) -> &[String] {
         match &self.form {
             Form::State(state) => state.passed_over(),
@@ -166,7 +165,7 @@ impl Documents {
             let rest = self.cursor.rest();
             let content = rest.trim_start_matches(is_between);
             if !content.starts_with(['{', '[']) && !content.starts_with("\"{") {
-                // Delimiters at the begin of a header are empty columns, so only whole lines are passed over.
+                // Leading delimiters in a header are empty columns, so skip only whole lines.
                 let before = &rest[..rest.len() - content.len()];
                 let empty_lines = before.rfind('\n').map_or(0, |end| end + 1);
                 let is_empty = content.is_empty();
@@ -220,7 +219,7 @@ impl Documents {
         }
     }
 
-    /// The line that the list at hand began on.
+    /// Returns the line on which the current list began.
     fn list(&self) -> Option<u64> {
         match self.form {
             Form::List { line } => Some(line),
@@ -257,18 +256,18 @@ impl Documents {
                 let (bytes, text) = (value.len(), on_one_line(value).into_owned());
                 Some(self.document(line, bytes, text))
             }
-            Ok(_) => Some(self.lose(self.fault(NotJson::NoObject))),
+            Ok(_) => Some(self.recover(self.fault(NotJson::NoObject))),
             Err(Broken::Unfinished(_)) if !self.ended => None,
             Err(Broken::Unfinished(mut fault) | Broken::Wrong(mut fault)) => {
                 if fault.line == line {
                     fault.column += self.cursor.column();
                 }
-                Some(self.lose(fault))
+                Some(self.recover(fault))
             }
         }
     }
 
-    /// A document in quotes: a cell of a spreadsheet, or JSON in JSON.
+    /// Parses a quoted document: a spreadsheet cell or a JSON string.
     fn next_cell(&mut self) -> Option<Found> {
         let (line, rest) = (self.cursor.line(), self.cursor.rest());
         let escaped = rest.strip_prefix("\"{\\").is_some();
@@ -280,7 +279,9 @@ impl Documents {
             undoubled(rest, self.ended).map(|(cell, behind)| (cell, rest.len() - behind.len()))
         };
         let Some((cell, bytes)) = cell else {
-            return self.ended.then(|| self.lose(self.fault(NotJson::CutOff)));
+            return self
+                .ended
+                .then(|| self.recover(self.fault(NotJson::CutOff)));
         };
         let cell = cell.trim();
         match value(cell, line, true) {
@@ -288,9 +289,9 @@ impl Documents {
                 let text = on_one_line(value).into_owned();
                 Some(self.document(line, bytes, text))
             }
-            _ if !cell.starts_with('{') => Some(self.lose(self.fault(NotJson::NoObject))),
-            Ok(_) => Some(self.lose(self.fault(NotJson::MoreBehind))),
-            Err(Broken::Unfinished(fault) | Broken::Wrong(fault)) => Some(self.lose(fault)),
+            _ if !cell.starts_with('{') => Some(self.recover(self.fault(NotJson::NoObject))),
+            Ok(_) => Some(self.recover(self.fault(NotJson::MoreBehind))),
+            Err(Broken::Unfinished(fault) | Broken::Wrong(fault)) => Some(self.recover(fault)),
         }
     }
 
@@ -301,8 +302,8 @@ impl Documents {
         Found::Document(Document { line, text })
     }
 
-    /// Skips text that is not a document.
-    fn lose(&mut self, fault: InvalidDocument) -> Found {
+    /// Enters error recovery and returns `fault`.
+    fn recover(&mut self, fault: InvalidDocument) -> Found {
         self.form = Form::Lost {
             indent: self.cursor.column(),
             list: self.list(),
@@ -310,7 +311,7 @@ impl Documents {
         Found::Fault(fault)
     }
 
-    /// The text begins like no document: it is a table, or not for here.
+    /// Parses the first line as a table header, for input that does not start like JSON.
     fn first_line(&mut self) -> Result<Option<Found>, Unreadable> {
         let rest = self.cursor.rest();
         let header = match rest.find('\n') {
@@ -398,7 +399,7 @@ impl Documents {
     }
 }
 
-/// Whether a character may separate documents.
+/// Returns whether a character may separate documents.
 fn is_between(character: char) -> bool {
     is_blank(character) || matches!(character, ',' | ';')
 }

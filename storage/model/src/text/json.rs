@@ -36,18 +36,18 @@ pub enum NotJson {
     NoObject,
     #[error("the row has more cells than the table has columns")]
     MoreCells,
-    #[error("a cell stands in a column without a name; name the column, or delete it")]
+    #[error("a cell is in a column without a name; name the column, or delete it")]
     UnnamedColumn,
     #[error(
-        "the list of devices stands inside an object; give the list alone, as `jq .devices` prints it"
+        "the list of devices is inside an object; give the list alone, as `jq .devices` prints it"
     )]
     WrappedList,
-    /// In the words of the parser.
+    /// The parser's own message.
     #[error("{0}")]
     Other(String),
 }
 
-/// A text that should have been a JSON document, and where it is none. Both places count from 1.
+/// A JSON syntax error with its 1-based position.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("line {line}, column {column}: {cause}")]
 pub struct InvalidDocument {
@@ -56,11 +56,10 @@ pub struct InvalidDocument {
     pub cause: NotJson,
 }
 
-/// The JSON document in a text. Quotes that a shell left around the whole, and those that a spreadsheet
-/// has doubled, are no part of it.
+/// Parses one JSON document, tolerating enclosing quotes left by a shell and quotes doubled by a spreadsheet.
 ///
 /// # Errors
-/// The text is no JSON document, or more than one.
+/// Fails unless `text` is exactly one JSON document.
 pub fn document(text: &str) -> Result<Box<RawValue>, InvalidDocument> {
     let whole = text.trim_matches(is_blank);
     let refused = match one(whole) {
@@ -78,9 +77,8 @@ fn one(text: &str) -> Result<Box<RawValue>, InvalidDocument> {
     serde_json::from_str(text).map_err(|error| invalid(text, 1, &error))
 }
 
-/// Takes the quotes off a cell that begins `text`, as spreadsheets save one with quotes in it; returns the
-/// remaining text, too. `None` when it does not begin so, or does not end: unless the text has `ended`,
-/// another quote may follow the last one.
+/// Unquotes the CSV cell at the start of `text`, returning it and the rest. Returns `None` if the cell is unquoted or
+/// incomplete. Unless the input has `ended`, a final quote may be the first of a pair.
 pub(super) fn undoubled(text: &str, ended: bool) -> Option<(Cow<'_, str>, &str)> {
     let inner = text.strip_prefix('"')?;
     let mut from = 0;
@@ -103,13 +101,13 @@ pub(super) fn undoubled(text: &str, ended: bool) -> Option<(Cow<'_, str>, &str)>
     }
 }
 
-/// Says what is wrong with a document that begins `text`, and begins on the line `first`.
+/// Converts a parse error in `text`, which starts on line `first`, to an [`InvalidDocument`].
 pub(super) fn invalid(text: &str, first: u64, error: &serde_json::Error) -> InvalidDocument {
     let line = text
         .split('\n')
         .nth(error.line().saturating_sub(1))
         .unwrap_or_default();
-    // The column of the last character that was read, or before an end of a line that stands in a text.
+    // serde_json reports the last character read or, for a newline in a string, the one before it.
     let is_line_end = error.to_string().starts_with("control character");
     let at = error.column().saturating_sub(usize::from(!is_line_end));
     let mut at = at.min(line.len());
@@ -124,16 +122,16 @@ pub(super) fn invalid(text: &str, first: u64, error: &serde_json::Error) -> Inva
     }
 }
 
-/// `from` begins with the character at which the parser gave up.
+/// Classifies a parse error. `from` starts at the offending character.
 fn cause(text: &str, from: &str, error: &serde_json::Error) -> NotJson {
-    let told = error.to_string();
-    let told = told.split(" at line ").next().unwrap_or_default();
-    let behind = told.starts_with("trailing characters");
+    let message = error.to_string();
+    let message = message.split(" at line ").next().unwrap_or_default();
+    let behind = message.starts_with("trailing characters");
     match from.chars().next() {
         _ if text.trim_matches(is_blank).is_empty() => NotJson::Empty,
         _ if error.is_eof() => NotJson::CutOff,
-        _ if told.starts_with("control character") => NotJson::OpenText,
-        _ if told.starts_with("trailing comma") => NotJson::TrailingComma,
+        _ if message.starts_with("control character") => NotJson::OpenText,
+        _ if message.starts_with("trailing comma") => NotJson::TrailingComma,
         _ if from.starts_with("//") || from.starts_with("/*") => NotJson::Comment,
         _ if from.starts_with("```") => NotJson::CodeFence,
         Some('\'') => NotJson::SingleQuote,
@@ -143,7 +141,7 @@ fn cause(text: &str, from: &str, error: &serde_json::Error) -> NotJson {
         Some('}' | ']') if !behind => NotJson::TrailingComma,
         Some(letter) if letter.is_alphabetic() && !behind => NotJson::NoQuotes,
         _ if behind => NotJson::MoreBehind,
-        _ => NotJson::Other(told.to_owned()),
+        _ => NotJson::Other(message.to_owned()),
     }
 }
 
@@ -169,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_named_with_its_place() {
+    fn an_error_is_named_with_its_position() {
         for (text, place, cause) in [
             ("", (1, 1), NotJson::Empty),
             ("\u{feff} \n", (1, 1), NotJson::Empty),

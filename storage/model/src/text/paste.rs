@@ -1,6 +1,6 @@
 //! Values that were copied from somewhere: a terminal, a dialog, a table, a configuration file.
 
-/// Pairs of quotes that programs keep around a value, and that editors make of them.
+/// Quote pairs to strip, including the typographic ones that editors substitute.
 const QUOTES: [(char, char); 7] = [
     ('"', '"'),
     ('\'', '\''),
@@ -29,8 +29,7 @@ pub fn tidy(text: &str) -> &str {
     value
 }
 
-/// White space, control characters, and characters of no width: marks of direction and byte order,
-/// joiners, soft hyphens.
+/// Returns whether a character is whitespace, a control or zero-width (direction mark, BOM, joiner, soft hyphen).
 pub fn is_blank(character: char) -> bool {
     character.is_whitespace()
         || character.is_control()

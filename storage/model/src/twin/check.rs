@@ -1,11 +1,11 @@
-//! Whether bytes are well formed.
+//! Validation of encoded twins.
 
 use super::encoding::{ARRAY, Cursor, Malformed, NULL, Node, OBJECT};
 
-/// Objects and arrays inside each other. Twice what the limits allow; bounds the stack.
+/// Bounds recursion, well above the depth that the limits allow.
 const MAX_NESTING: usize = 128;
 
-/// Where an object stands.
+/// The context of an object, which determines what it may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     /// In a patch: nulls, no stamps.
@@ -53,7 +53,7 @@ fn node(node: &Node<'_>, place: Place, nesting: usize) -> Result<(), Malformed> 
             }
             Ok(())
         }
-        // A double that JSON can't say, or text that is not UTF-8.
+        // Reject non-finite doubles and invalid UTF-8.
         _ => match node.value().ok_or(Malformed)? {
             super::ValueRef::Double(value) if !value.is_finite() => Err(Malformed),
             _ => Ok(()),

@@ -14,7 +14,7 @@ use crate::event::varint;
 /// The layout drawn in [`super`].
 pub(super) const VERSION: u8 = 1;
 
-/// Bytes that are no twin.
+/// A twin decoding error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidTwin {
     #[error("twin encoding version {0} is not known")]
@@ -26,7 +26,7 @@ pub enum InvalidTwin {
 /// A part of a twin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum TwinSection {
-    /// The back end's own; devices don't see them.
+    /// Visible only to the back end.
     Tags,
     /// Written by the back end, read by the device.
     Desired,
@@ -37,7 +37,7 @@ pub enum TwinSection {
 impl TwinSection {
     pub const ALL: [Self; 3] = [Self::Tags, Self::Desired, Self::Reported];
 
-    /// Where it stands in the document: `tags`, `properties.desired` or `properties.reported`.
+    /// Returns `tags`, `properties.desired` or `properties.reported`.
     pub const fn path(self) -> &'static str {
         match self {
             Self::Tags => "tags",
@@ -47,7 +47,7 @@ impl TwinSection {
     }
 }
 
-/// A twin, read where its bytes lie.
+/// A zero-copy view of an encoded twin.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TwinRef<'a> {
     /// Changes with tags and desired properties, but not with reported properties.
@@ -63,15 +63,15 @@ pub struct TwinRef<'a> {
     pub reported: ObjectRef<'a>,
 }
 
-/// A twin's bytes, as they are stored; none of a twin that was never changed.
+/// An encoded twin. One that was never written has no bytes.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Twin(Option<Bytes>);
 
 impl Twin {
-    /// Takes stored bytes.
+    /// Wraps stored bytes.
     ///
     /// # Errors
-    /// As [`TwinRef::parse`].
+    /// Same as [`TwinRef::parse`].
     pub fn new(bytes: Bytes) -> Result<Self, InvalidTwin> {
         TwinRef::parse(&bytes)?;
         Ok(Self(Some(bytes)))
@@ -84,12 +84,12 @@ impl Twin {
             .unwrap_or(TwinRef::NEW)
     }
 
-    /// Its bytes; none of a twin that was never changed.
+    /// Returns the stored bytes, or `None` if the twin was never written.
     pub fn bytes(&self) -> Option<&Bytes> {
         self.0.as_ref()
     }
 
-    /// The bytes of the same twin, with `raise` applied to its entity tag and to each of its versions.
+    /// Returns the bytes of the same twin, with `raise` applied to its entity tag and to each of its versions.
     pub fn with_versions_raised(&self, raise: impl Fn(u64) -> u64) -> Vec<u8> {
         let twin = self.view();
         let counters = [
@@ -102,7 +102,7 @@ impl Twin {
         put_counters(&mut out, counters.map(raise));
         for section in TwinSection::ALL.map(|section| twin.section(section)) {
             put_head(&mut out, OBJECT, section.stamp);
-            // It was read behind a length of this size.
+            // Fits, because it was decoded from a `u32` length.
             out.extend_from_slice(&(section.body.len() as u32).to_le_bytes());
             out.extend_from_slice(section.body);
         }
@@ -131,7 +131,7 @@ impl<'a> TwinRef<'a> {
     /// Reads the counters and locates the sections without decoding them.
     ///
     /// # Errors
-    /// Bytes of another version, cut off, or with others behind them.
+    /// Fails on an unknown version, truncation or trailing bytes.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, InvalidTwin> {
         let mut cursor = Cursor(bytes);
         let version = cursor.byte()?;
@@ -154,10 +154,10 @@ impl<'a> TwinRef<'a> {
         }
     }
 
-    /// Looks at everything.
+    /// Validates all sections recursively.
     ///
     /// # Errors
-    /// Lengths, text or order that can't be.
+    /// Fails on invalid lengths, strings or key order.
     pub fn check(&self) -> Result<(), InvalidTwin> {
         for section in TwinSection::ALL {
             check::object(self.section(section).body, Place::Section)?;
@@ -173,7 +173,7 @@ impl<'a> TwinRef<'a> {
         }
     }
 
-    /// The value at the end of a path of keys inside a section. Allocates nothing.
+    /// Returns the value at the end of a path of keys inside a section. Allocates nothing.
     pub fn lookup<'p>(
         &self,
         section: TwinSection,
@@ -194,7 +194,7 @@ fn section<'a>(cursor: &mut Cursor<'a>) -> Result<ObjectRef<'a>, InvalidTwin> {
     })
 }
 
-/// The front of a twin's bytes; the sections follow.
+/// Writes a twin's header, which the sections follow.
 pub(super) fn put_counters(out: &mut Vec<u8>, counters: [u64; 4]) {
     out.push(VERSION);
     counters

@@ -1,4 +1,4 @@
-//! Bytes of nodes; the layout is drawn in [`super`].
+//! Node encoding. See [`super`] for the layout.
 
 use super::stamp::Stamp;
 use super::value::{Object, Value};
@@ -19,16 +19,16 @@ const TIMED: u8 = 0x10;
 const VERSIONED: u8 = 0x20;
 const LENGTH: usize = 4;
 
-/// Bytes that are no twin, or no part of one.
+/// The bytes are not a valid twin encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Malformed;
 
-/// A node, split but not looked into.
+/// A node whose payload is not yet decoded.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Node<'a> {
     pub(super) kind: u8,
     pub(super) stamp: Option<Stamp>,
-    /// The bytes behind kind and stamp, which are copied when only the stamp changes.
+    /// The bytes after the kind and stamp, copied when only the stamp changes.
     pub(super) rest: &'a [u8],
     /// The value itself, without its length.
     pub(super) payload: &'a [u8],
@@ -113,7 +113,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// The next node of an array, if there is one.
+    /// Returns the next node of an array, if there is one.
     pub(super) fn next_node(&mut self) -> Result<Option<Node<'a>>, Malformed> {
         if self.0.is_empty() {
             Ok(None)
@@ -122,7 +122,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// The next entry of an object, if there is one.
+    /// Returns the next entry of an object, if there is one.
     pub(super) fn next_entry(&mut self) -> Result<Option<RawEntry<'a>>, Malformed> {
         if self.0.is_empty() {
             return Ok(None);
@@ -135,7 +135,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// The bytes between two positions of a cursor.
+/// Returns the bytes between two positions of a cursor.
 fn consumed<'a>(before: &'a [u8], after: &[u8]) -> &'a [u8] {
     before
         .get(..before.len().saturating_sub(after.len()))
@@ -205,7 +205,7 @@ pub(super) fn put_object(out: &mut Vec<u8>, object: &Object) {
     });
 }
 
-/// Writes a value with the moment of its last change.
+/// Writes a value with its last-updated stamp.
 pub(super) fn put_value_stamped(out: &mut Vec<u8>, value: &Value, stamp: Stamp) {
     let mut plain = Vec::new();
     put_value(&mut plain, value);

@@ -18,7 +18,7 @@ pub use notice::{ChangeNotice, DesiredNotice};
 /// How `$lastUpdated` says that a section was never written.
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
-/// A section with its system members: `$metadata`, if wanted, and `$version`.
+/// A section with `$version` and, optionally, `$metadata`.
 #[derive(Debug, Clone, Copy)]
 pub struct SectionJson<'a> {
     pub object: ObjectRef<'a>,
@@ -93,7 +93,7 @@ pub struct Metadata<'a> {
 }
 
 impl<'a> Metadata<'a> {
-    /// Of a whole section.
+    /// Returns the metadata of a whole section.
     pub fn of(section: ObjectRef<'a>) -> Self {
         Self {
             stamp: section.stamp,
@@ -101,7 +101,7 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    /// The metadata of the property at a path; `None` where there is no such property.
+    /// Returns the metadata of the property at a path; `None` where there is no such property.
     pub fn at<'p>(self, path: impl IntoIterator<Item = &'p str>) -> Option<Self> {
         path.into_iter().try_fold(self, |outer, key| {
             let entry = outer.inner?.entry(key)?;
@@ -120,7 +120,7 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    /// `$lastUpdated`. There is one for a section that was never written, too.
+    /// Returns `$lastUpdated`, which is year 1 for a section that was never written.
     pub fn last_updated(&self) -> String {
         let at = self.stamp.map_or(Timestamp::NEVER, |stamp| stamp.at);
         if at.is_never() {
@@ -130,7 +130,7 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    /// `$lastUpdatedVersion`, of desired properties only.
+    /// Returns `$lastUpdatedVersion`, of desired properties only.
     pub fn last_updated_version(&self) -> Option<u64> {
         self.stamp?.version
     }

@@ -1,9 +1,9 @@
-//! Merging, from encoded bytes to encoded bytes (RFC 7396).
+//! JSON merge patch (RFC 7396) on encoded twins.
 
 use super::encoding::{Cursor, Malformed, NULL, OBJECT, RawEntry, put_block, put_head, put_key};
 use super::stamp::Stamp;
 
-/// Appends the object that `old` (a section's entries) becomes by `patch` (a patch's entries).
+/// Merges the entries of `patch` into those of `old`, appending the resulting object to `out`.
 ///
 /// Changed properties and their enclosing objects get the stamp; the others are copied. The depth of
 /// recursion is that of the patch.
@@ -44,8 +44,8 @@ pub(super) fn object(
     })
 }
 
-/// Appends the patch that makes the object `new` of `old`, both without nulls: `new`, and a null for each thing
-/// that it lacks.
+/// Appends the patch that turns `old` into `new`: all of `new`, plus a null for each removed key. Neither input may
+/// contain nulls.
 pub(super) fn replacement(out: &mut Vec<u8>, old: &[u8], new: &[u8]) -> Result<(), Malformed> {
     put_head(out, OBJECT, None);
     put_block(out, |out| {
@@ -73,7 +73,7 @@ pub(super) fn replacement(out: &mut Vec<u8>, old: &[u8], new: &[u8]) -> Result<(
                     }
                     after = news.next_entry()?;
                 }
-                // The first arm has taken what is left of the old one.
+                // Unreachable: the guarded arm above consumes the remaining old entries.
                 (Some(_), None) => return Err(Malformed),
             }
         }

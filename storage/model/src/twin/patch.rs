@@ -30,7 +30,7 @@ impl Patch {
     /// `$metadata` in the root are ignored: clients send documents back as they got them.
     ///
     /// # Errors
-    /// The first offence against a limit or rule.
+    /// Returns the first violated rule or limit.
     pub fn new(mut object: Object, limits: &Limits) -> Result<Self, TwinViolation> {
         HUB_KEYS.iter().for_each(|key| {
             object.0.remove(*key);
@@ -41,7 +41,7 @@ impl Patch {
         Ok(bytes.into())
     }
 
-    /// The patch that removes every property of an object.
+    /// Returns the patch that removes every property of an object.
     pub(super) fn removing(object: ObjectRef<'_>) -> Self {
         let mut bytes = Vec::new();
         put_head(&mut bytes, OBJECT, None);
@@ -55,39 +55,38 @@ impl Patch {
         bytes.into()
     }
 
-    /// The patch that makes an empty section this object.
+    /// Returns the patch that turns an empty section into `object`.
     pub(super) fn whole(object: ObjectRef<'_>) -> Result<Self, Malformed> {
         let mut bytes = Vec::with_capacity(object.body.len());
         merge::object(&mut bytes, &[], object.body, None)?;
         Ok(bytes.into())
     }
 
-    /// The patch without nulls: the content of a section that it replaces.
+    /// Returns the patch without nulls: the content of a section that it replaces.
     pub(super) fn stripped(&self) -> Result<Self, Malformed> {
         let mut bytes = Vec::with_capacity(self.bytes.len());
         merge::object(&mut bytes, &[], self.body()?, None)?;
         Ok(bytes.into())
     }
 
-    /// The patch that makes this, which is whole, of an object.
+    /// Treating `self` as a complete section, returns the patch that turns `old` into it.
     pub(super) fn replacing(&self, old: ObjectRef<'_>) -> Result<Self, Malformed> {
         let mut bytes = Vec::with_capacity(self.bytes.len());
         merge::replacement(&mut bytes, old.body, self.body()?)?;
         Ok(bytes.into())
     }
 
-    /// A zero-copy view of the patch.
+    /// Returns a zero-copy view of the patch.
     pub fn view(&self) -> ObjectRef<'_> {
         let body = self.body().unwrap_or_default();
         ObjectRef { body, stamp: None }
     }
 
-    /// Nothing is to change.
     pub fn is_empty(&self) -> bool {
         self.view().is_empty()
     }
 
-    /// The size of its encoded form, in bytes.
+    /// Returns the size of its encoded form, in bytes.
     pub fn encoded_len(&self) -> usize {
         self.bytes.len()
     }
@@ -125,7 +124,7 @@ impl Encode for Patch {
 }
 
 impl<Context> Decode<Context> for Patch {
-    /// Checks the bytes all the way down; the limits were checked when the patch was made.
+    /// Validates the encoding recursively. Limits were checked at construction.
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let patch = Self::from(<Vec<u8> as Decode<Context>>::decode(decoder)?);
         patch

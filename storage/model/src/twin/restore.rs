@@ -1,4 +1,4 @@
-//! Sections as they stood in another hub, or at another time.
+//! Sections restored from an export.
 
 use bincode::de::{BorrowDecoder, Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
@@ -14,7 +14,7 @@ use super::view::ObjectRef;
 use crate::limits::Limits;
 use crate::time::Timestamp;
 
-/// A section with the moments at which it was changed, from an exported twin.
+/// An exported section, with its timestamps.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoredSection {
     /// An object node with stamps.
@@ -28,7 +28,7 @@ impl StoredSection {
     /// Properties without a timestamp inherit that of their parent.
     ///
     /// # Errors
-    /// The first offence against a limit or rule.
+    /// Returns the first violated rule or limit.
     pub fn read(
         mut object: Object,
         versioned: bool,
@@ -54,7 +54,6 @@ impl StoredSection {
         }))
     }
 
-    /// Its properties.
     pub fn view(&self) -> ObjectRef<'_> {
         match Cursor(&self.bytes).node() {
             Ok(node) => ObjectRef {
@@ -65,17 +64,17 @@ impl StoredSection {
         }
     }
 
-    /// `$version` when it was exported.
+    /// Returns `$version` when it was exported.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// The size of its encoded form, in bytes.
+    /// Returns the size of its encoded form, in bytes.
     pub fn encoded_len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The patch for change notifications: the whole section.
+    /// Returns the patch for change notifications: the whole section.
     pub(super) fn notice(&self) -> Result<Patch, Malformed> {
         Patch::whole(self.view())
     }
@@ -90,7 +89,7 @@ impl std::fmt::Debug for StoredSection {
     }
 }
 
-/// `$lastUpdated` and `$lastUpdatedVersion`, if they are there.
+/// Parses `$lastUpdated` and `$lastUpdatedVersion`, if present.
 fn moment(metadata: &Object, versioned: bool) -> Option<Stamp> {
     let Some(Value::Text(at)) = metadata.0.get("$lastUpdated") else {
         return None;
@@ -121,7 +120,7 @@ fn put_entries(
             };
             let stamp = own.and_then(|own| moment(own, versioned)).unwrap_or(around);
             match value {
-                // A section holds none.
+                // Sections never store nulls.
                 Value::Null => {}
                 Value::Object(inner) => {
                     put_key(out, key.as_bytes());
@@ -146,7 +145,7 @@ impl Encode for StoredSection {
 }
 
 impl<Context> Decode<Context> for StoredSection {
-    /// Checks the bytes all the way down; the limits were checked when it was read.
+    /// Validates the encoding recursively. Limits were checked at construction.
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let version = <u64 as Decode<Context>>::decode(decoder)?;
         let bytes = <Vec<u8> as Decode<Context>>::decode(decoder)?.into_boxed_slice();

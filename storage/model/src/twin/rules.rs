@@ -26,7 +26,7 @@ pub enum TwinViolation {
     NullInArray { path: String },
 }
 
-/// Checks everything that does not depend on what the twin holds already; names the first offence.
+/// Checks the rules that do not depend on the twin's current content, and reports the first violation.
 pub(super) fn check(object: &Object, limits: &Limits) -> Result<(), TwinViolation> {
     Rules {
         limits,
@@ -66,7 +66,7 @@ impl<'a> Rules<'a> {
         Ok(())
     }
 
-    /// An array that is a property's value: a leaf, so that it has a size of its own.
+    /// Checks an array property. An array is a leaf, so the value size limit applies to it as a whole.
     fn array(&mut self, elements: &'a [Value], depth: usize) -> Result<(), TwinViolation> {
         let limit = self.limits.max_twin_value_bytes;
         if elements.iter().map(bytes).sum::<usize>() > limit {
@@ -123,7 +123,7 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// C0 and C1 control characters, and the characters reserved for paths.
+/// Returns whether `char` is a C0 or C1 control, or reserved for paths.
 fn is_forbidden(char: char) -> bool {
     char.is_control() || matches!(char, '.' | '$' | ' ')
 }
@@ -136,7 +136,7 @@ fn has_null(object: &Object) -> bool {
     })
 }
 
-/// The size of an array's element: bytes of keys and texts, 8 for a number, 4 for a boolean.
+/// Returns the size of an array's element: bytes of keys and texts, 8 for a number, 4 for a boolean.
 fn bytes(value: &Value) -> usize {
     match value {
         Value::Null => 0,

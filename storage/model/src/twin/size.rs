@@ -1,13 +1,13 @@
-//! How large a section is, as the limits count.
+//! Section sizes as IoT Hub's limits count them.
 
 use super::view::{ObjectRef, ValueRef};
 
 const NUMBER: usize = 8;
 const BOOLEAN: usize = 4;
 /// No encoded byte counts for more than this: a boolean in an array takes one byte and counts 4.
-const MOST_PER_BYTE: usize = 4;
+const MAX_SIZE_PER_BYTE: usize = 4;
 
-/// The characters of all keys and texts, without control characters, 8 for a number, 4 for a boolean.
+/// Returns the size: 1 per non-control character in keys and strings, 8 per number and 4 per boolean.
 ///
 /// Source: IoT Hub developer guide, "Understand and use device twins", device twin size.
 pub(super) fn of(object: ObjectRef<'_>) -> usize {
@@ -17,9 +17,9 @@ pub(super) fn of(object: ObjectRef<'_>) -> usize {
         .sum()
 }
 
-/// Whether a section is larger than `limit`. For small ones the encoded length decides.
+/// Returns whether a section is larger than `limit`. Skips counting if the encoding is short enough.
 pub(super) fn exceeds(object: ObjectRef<'_>, limit: usize) -> bool {
-    object.body.len().saturating_mul(MOST_PER_BYTE) > limit && of(object) > limit
+    object.body.len().saturating_mul(MAX_SIZE_PER_BYTE) > limit && of(object) > limit
 }
 
 fn value(value: ValueRef<'_>) -> usize {
@@ -33,7 +33,7 @@ fn value(value: ValueRef<'_>) -> usize {
     }
 }
 
-/// C0 and C1 are what `char::is_control` knows: U+0000–U+001F and U+007F–U+009F.
+/// Counts characters other than C0 and C1 controls (U+0000–U+001F and U+007F–U+009F).
 fn text(text: &str) -> usize {
     text.chars().filter(|char| !char.is_control()).count()
 }

@@ -24,7 +24,7 @@ fn replace(json: &str) -> Option<SectionChange> {
     Some(SectionChange::Replace(patch(json)))
 }
 
-/// The twin after some updates, a millisecond apart.
+/// Returns the twin after some updates, a millisecond apart.
 fn after(updates: &[TwinUpdate]) -> Vec<u8> {
     let mut bytes: Option<Vec<u8>> = None;
     for (update, at) in updates.iter().zip(AT.0..) {
@@ -51,7 +51,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn a_twin_is_written_as_ever() {
+fn a_twin_has_a_stable_encoding() {
     let update = TwinUpdate {
         tags: merge(r#"{"a":[true,-1,"x"]}"#),
         desired: merge(r#"{"d":1.5,"o":{"i":300}}"#),
@@ -73,7 +73,7 @@ fn a_twin_is_written_as_ever() {
 }
 
 #[test]
-fn a_path_is_read_where_it_lies() {
+fn a_path_is_read_from_the_encoded_twin() {
     let bytes = after(&[TwinUpdate {
         tags: merge(r#"{"site":{"floor":3,"name":"b"}}"#),
         desired: merge(r#"{"z":"last","a":true}"#),
@@ -153,7 +153,7 @@ fn clearing_a_section_names_every_key_that_goes() {
 }
 
 #[test]
-fn replacing_a_section_leaves_nothing_and_tells_all_of_the_new_one() {
+fn replacing_a_section_drops_old_keys_and_notifies_all_new_ones() {
     let bytes = after(&[desired(merge(r#"{"a":1,"b":2}"#))]);
     let update = desired(replace(r#"{"b":3,"c":{"x":null,"y":4},"gone":null}"#));
     let old = TwinRef::parse(&bytes).unwrap();
@@ -167,7 +167,7 @@ fn replacing_a_section_leaves_nothing_and_tells_all_of_the_new_one() {
     );
 }
 
-/// A patch whose section has exactly this size.
+/// Returns a patch whose section has exactly this size.
 fn of_size(size: usize) -> String {
     // Key of one character and a number: 9. Then texts of at most 4,000.
     let mut left = size - 9;
@@ -236,7 +236,7 @@ fn control_characters_in_texts_do_not_count() {
 }
 
 #[test]
-fn content_that_counts_for_nothing_cannot_grow_without_end() {
+fn zero_sized_content_is_still_bounded() {
     let many = format!(r#"{{"k":[{}[]]}}"#, "[],".repeat(40_000));
     let update = |key: &str| TwinUpdate {
         reported: merge(&many.replace('k', key)),

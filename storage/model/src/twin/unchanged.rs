@@ -5,35 +5,33 @@ use super::update::{SectionChange, TwinUpdate};
 use super::view::ObjectRef;
 
 impl TwinUpdate {
-    /// Whether it puts a section back as it was exported.
+    /// Returns whether the update restores an exported section.
     pub fn is_of_export(&self) -> bool {
         let mut properties = [&self.desired, &self.reported].into_iter().flatten();
         properties.any(|change| matches!(change, SectionChange::Restore(_)))
     }
 
-    /// Leaves out the sections of an exported twin that `twin` has as they were exported. They would count as
-    /// changed otherwise, and devices and back ends would be notified of a new `$version` with nothing new in
-    /// it.
+    /// Drops the exported sections that `twin` already matches, so that devices and back ends are not notified of a new
+    /// `$version` without changes.
     ///
-    /// An update that is not of an exported twin stays as it is: every ordinary write increments the
-    /// section's version.
+    /// A no-op for other updates: every ordinary write increments the section's version.
     pub fn leave_out_unchanged(&mut self, twin: &TwinRef<'_>) {
         if !self.is_of_export() {
             return;
         }
-        // An export says nothing of when tags were changed.
+        // Exported tags have no timestamps, so compare only values.
         self.tags.take_if(
             |tags| matches!(tags, SectionChange::Replace(patch) if patch.view() == twin.tags),
         );
         self.desired
-            .take_if(|desired| is_so(desired, twin.desired, twin.desired_version));
+            .take_if(|desired| is_unchanged(desired, twin.desired, twin.desired_version));
         self.reported
-            .take_if(|reported| is_so(reported, twin.reported, twin.reported_version));
+            .take_if(|reported| is_unchanged(reported, twin.reported, twin.reported_version));
     }
 }
 
-/// Whether a section is the restored one, with its version and the moments of all changes.
-fn is_so(change: &SectionChange, now: ObjectRef<'_>, version: u64) -> bool {
+/// Returns whether `change` would restore exactly the current section, including its version and timestamps.
+fn is_unchanged(change: &SectionChange, now: ObjectRef<'_>, version: u64) -> bool {
     let SectionChange::Restore(section) = change else {
         return false;
     };

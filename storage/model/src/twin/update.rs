@@ -15,27 +15,26 @@ use super::view::ObjectRef;
 use crate::limits::Limits;
 use crate::time::Timestamp;
 
-/// How many bytes are stored at the most for each one that the hub's measure counts. Ordinary sections stay far
-/// below it, with one letter for each key and the moments of all changes; but empty lists and control characters
-/// count for nothing, and one device could fill its partition with them.
-const MOST_STORED: usize = 16;
+/// Maximum stored bytes per byte of a section's size limit. Ordinary sections stay far below this, even with one-letter
+/// keys and timestamps, but empty arrays and control characters count as zero and would let one device fill its
+/// partition.
+const MAX_STORED_RATIO: usize = 16;
 
 /// A change of one section.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum SectionChange {
-    /// Merge this into it.
+    /// Merges the patch into the section.
     Merge(Patch),
-    /// It becomes this; nulls are left out.
+    /// Replaces the section, dropping nulls.
     Replace(Patch),
     /// Empties the section. Notifications list every removed property.
     Clear,
-    /// It becomes what it was when it was exported, with the moments of its changes. Its `$version` is
-    /// that of the export, unless the twin is further already.
+    /// Restores an exported section with its timestamps and `$version`, unless the current version is already as high.
     Restore(StoredSection),
 }
 
 impl SectionChange {
-    /// The size of its encoded form, in bytes.
+    /// Returns the size of its encoded form, in bytes.
     pub fn encoded_len(&self) -> usize {
         match self {
             Self::Merge(patch) | Self::Replace(patch) => patch.encoded_len(),
@@ -44,7 +43,7 @@ impl SectionChange {
         }
     }
 
-    /// `$version` after the change.
+    /// Returns `$version` after the change.
     fn version_after(&self, before: u64, is_new: bool) -> u64 {
         let next = before.saturating_add(1);
         match self {
@@ -55,7 +54,7 @@ impl SectionChange {
     }
 }
 
-/// A change of a twin, all of it or nothing.
+/// An atomic update of a twin.
 #[derive(Debug, Clone, PartialEq, Eq, Default, bincode::Encode, bincode::Decode)]
 pub struct TwinUpdate {
     pub tags: Option<SectionChange>,
@@ -63,8 +62,7 @@ pub struct TwinUpdate {
     pub reported: Option<SectionChange>,
 }
 
-/// How large the sections may be, in the hub's own measure. Travels with a command, so that replicas with
-/// other settings come to the same result.
+/// Section size limits. Carried in the command, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct TwinLimits {
     pub tags: u32,
@@ -72,7 +70,7 @@ pub struct TwinLimits {
     pub reported: u32,
 }
 
-/// A section would be larger than it may. Nothing is changed then.
+/// A section would exceed its size limit. The twin is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("{} would be larger than {limit} bytes", section.path())]
 pub struct TwinTooLarge {
@@ -85,7 +83,7 @@ pub struct TwinTooLarge {
 pub enum TwinUpdateError {
     #[error(transparent)]
     TooLarge(#[from] TwinTooLarge),
-    /// The twin's or the patch's bytes are damaged.
+    /// The twin's or the patch's bytes are corrupt.
     #[error(transparent)]
     Invalid(#[from] InvalidTwin),
 }
@@ -95,18 +93,16 @@ pub enum TwinUpdateError {
 pub struct UpdatedTwin<'p> {
     /// The twin's new bytes.
     pub bytes: Vec<u8>,
-    /// The change for notifications: the patch that was merged, or the whole new section, or nulls for
-    /// cleared properties. None for a section that was not touched.
+    /// The change for notifications: the patch that was merged, or the whole new section, or nulls for cleared
+    /// properties. `None` for a section that was not touched.
     pub tags: Option<Cow<'p, Patch>>,
     pub desired: Option<Cow<'p, Patch>>,
     pub reported: Option<Cow<'p, Patch>>,
-    /// The device's notification of the desired properties, where it differs: after a replacement it includes
-    /// the removed ones.
+    /// After a replacement, the desired patch to send to the device, including nulls for removed properties.
     pub replaced: Option<Patch>,
 }
 
 impl TwinUpdate {
-    /// Nothing is to be touched.
     pub fn is_empty(&self) -> bool {
         self.tags.is_none() && self.desired.is_none() && self.reported.is_none()
     }
@@ -114,7 +110,7 @@ impl TwinUpdate {
     /// Checks that a twin has room for these patches.
     ///
     /// # Errors
-    /// As [`TwinUpdate::apply`].
+    /// Same as [`TwinUpdate::apply`].
     pub fn check_merge(
         twin: &TwinRef<'_>,
         tags: Option<&Patch>,
@@ -129,10 +125,10 @@ impl TwinUpdate {
         update.apply(twin, Timestamp::NEVER, limits).map(drop)
     }
 
-    /// The twin of a new identity. A section that is restored has the `$version` that it was exported with.
+    /// Creates the twin of a new identity. A restored section keeps its exported `$version`.
     ///
     /// # Errors
-    /// As [`TwinUpdate::apply`].
+    /// Same as [`TwinUpdate::apply`].
     pub fn create(
         &self,
         at: Timestamp,
@@ -141,12 +137,11 @@ impl TwinUpdate {
         self.write(&TwinRef::NEW, true, at, limits)
     }
 
-    /// Applies the update to `old`. A section that is touched counts its `$version` up by one, whether its
-    /// properties differ afterwards or not; one that is restored may go further. Times never go back inside a
-    /// section.
+    /// Applies the update to `old`. Each written section's `$version` is incremented even if its content is unchanged,
+    /// and may jump on a restore. Timestamps within a section never decrease.
     ///
     /// # Errors
-    /// A section that would become too large; damaged bytes.
+    /// Fails if a section would be too large, or the bytes are corrupt.
     pub fn apply(
         &self,
         old: &TwinRef<'_>,
@@ -213,7 +208,7 @@ impl TwinUpdate {
         })
     }
 
-    /// Enough for the result, most of the time.
+    /// Estimates the buffer capacity for the result.
     fn room(&self, old: &TwinRef<'_>) -> usize {
         let added = [&self.tags, &self.desired, &self.reported]
             .into_iter()
@@ -262,7 +257,7 @@ fn write(
     let written = Cursor(out.get(start..).unwrap_or_default()).node();
     let body = written.map_err(InvalidTwin::from)?.payload;
     let too_large = size::exceeds(ObjectRef { body, stamp: None }, limit as usize);
-    if too_large || body.len() > MOST_STORED * limit as usize {
+    if too_large || body.len() > MAX_STORED_RATIO * limit as usize {
         return Err(TwinTooLarge { section, limit }.into());
     }
     Ok(())
@@ -303,7 +298,7 @@ impl TwinLimits {
 
 impl From<&Limits> for TwinLimits {
     fn from(limits: &Limits) -> Self {
-        // `Limits::validate` keeps them far below the end of u32.
+        // `Limits::validate` keeps these far below `u32::MAX`.
         let narrow = |bytes| u32::try_from(bytes).unwrap_or(u32::MAX);
         Self {
             tags: narrow(limits.max_tags_bytes),

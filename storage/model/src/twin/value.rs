@@ -28,7 +28,7 @@ impl Object {
         self.0.is_empty()
     }
 
-    /// The merge patch that makes `wanted` of this object.
+    /// Returns the merge patch that turns this object into `wanted`.
     pub(crate) fn difference(&self, wanted: Object) -> Object {
         let gone = self.0.keys().filter(|name| !wanted.0.contains_key(*name));
         let mut patch = Object(gone.map(|name| (name.clone(), Value::Null)).collect());

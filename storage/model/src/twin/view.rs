@@ -1,7 +1,6 @@
-//! Reading encoded values where they lie.
+//! Zero-copy views of encoded values.
 //!
-//! Bytes that are damaged read as absent here. Callers that must detect damage first call
-//! [`super::TwinRef::check`].
+//! Bytes that are corrupt read as absent here. Callers that must detect damage first call [`super::TwinRef::check`].
 
 use super::encoding::{
     ARRAY, Cursor, DOUBLE, FALSE, INTEGER, NULL, Node, OBJECT, TEXT, TRUE, double, integer,
@@ -12,7 +11,7 @@ use super::value::{Object, Value};
 /// A value inside encoded bytes.
 #[derive(Debug, Clone, Copy)]
 pub enum ValueRef<'a> {
-    /// In patches only: the key is to go.
+    /// Removes the key. Occurs only in patches.
     Null,
     Bool(bool),
     Integer(i64),
@@ -63,7 +62,6 @@ impl<'a> Node<'a> {
 }
 
 impl<'a> ObjectRef<'a> {
-    /// Without properties.
     pub const EMPTY: Self = Self {
         body: &[],
         stamp: None,
@@ -73,23 +71,23 @@ impl<'a> ObjectRef<'a> {
         self.body.is_empty()
     }
 
-    /// When anything in it was last changed, removals included; unknown in tags and patches, and in
-    /// a section that was never written.
+    /// Returns when anything in it was last changed, removals included; unknown in tags and patches, and in a section
+    /// that was never written.
     pub fn stamp(&self) -> Option<Stamp> {
         self.stamp
     }
 
-    /// The value of a property.
+    /// Returns the value of a property.
     pub fn get(&self, key: &str) -> Option<ValueRef<'a>> {
         self.find(key)?.value()
     }
 
-    /// A property with its stamp.
+    /// Returns a property with its stamp.
     pub fn entry(&self, key: &str) -> Option<Entry<'a>> {
         self.iter().find(|entry| entry.key == key)
     }
 
-    /// The properties, in ascending order of keys.
+    /// Returns the properties, in ascending order of keys.
     pub fn iter(&self) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         let mut cursor = Cursor(self.body);
         std::iter::from_fn(move || {
@@ -114,7 +112,7 @@ impl<'a> ObjectRef<'a> {
         None
     }
 
-    /// The value at the end of a path of keys; the object itself at the end of no keys.
+    /// Returns the value at `path`, or the object itself for an empty path.
     pub fn lookup<'p>(&self, path: impl IntoIterator<Item = &'p str>) -> Option<ValueRef<'a>> {
         let mut at = ValueRef::Object(*self);
         for key in path {
@@ -138,7 +136,7 @@ impl<'a> ArrayRef<'a> {
     }
 }
 
-/// The values are the same; stamps are not compared. `1` and `1.0` differ.
+/// Compares values, ignoring stamps. `1` and `1.0` differ.
 impl PartialEq for ValueRef<'_> {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
@@ -154,7 +152,7 @@ impl PartialEq for ValueRef<'_> {
     }
 }
 
-/// As [`ValueRef`]'s.
+/// Compares keys and values, ignoring stamps.
 impl PartialEq for ObjectRef<'_> {
     fn eq(&self, other: &Self) -> bool {
         let pairs = |object: &Self| object.iter().map(|entry| (entry.key, entry.value));

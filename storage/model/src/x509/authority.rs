@@ -12,7 +12,7 @@ use crate::etag::ETag;
 use crate::limits::MAX_AUTHORITY_NAME_CHARS;
 use crate::time::Timestamp;
 
-/// Why a certificate cannot be registered, or does not prove possession of the authority's key.
+/// Why a certificate cannot be registered, or does not prove possession of the CA's key.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidAuthority {
     #[error(
@@ -33,8 +33,7 @@ pub enum InvalidAuthority {
     NotSigned,
 }
 
-/// A certificate authority of a hub: devices with certificates below it may connect after a proof of
-/// possession of its key.
+/// A CA registered with a hub. Devices that chain to it may connect once possession of its key is proven.
 ///
 /// Source: IoT Hub developer guide, "Authenticate identities with X.509 certificates".
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -54,10 +53,10 @@ pub struct CertificateAuthority {
 }
 
 impl CertificateAuthority {
-    /// A new authority whose possession is to be proven. The etag is given when it is stored.
+    /// Creates an unverified CA. The etag is assigned when it is stored.
     ///
     /// # Errors
-    /// [`InvalidAuthority`] for a name, a certificate of something else, or one out of date.
+    /// Fails on an invalid name, a non-CA certificate or one outside its validity period.
     pub fn new(name: &str, certificate: Vec<u8>, now: Timestamp) -> Result<Self, InvalidAuthority> {
         check_name(name)?;
         let facts = CertificateFacts::read(&certificate)?;
@@ -82,8 +81,7 @@ impl CertificateAuthority {
         })
     }
 
-    /// Whether this is another certificate for the name and key that `before` has: the key's signatures stay
-    /// valid.
+    /// Returns whether this has the same subject and key as `before`, so that existing signatures stay valid.
     pub fn renews(&self, before: &Self) -> bool {
         let (Ok(new), Ok(old)) = (parse(&self.certificate), parse(&before.certificate)) else {
             return false;
@@ -92,7 +90,7 @@ impl CertificateAuthority {
             && new.public_key().raw == old.public_key().raw
     }
 
-    /// Checks a proof of possession that came with others, such as the authority's own certificate.
+    /// Checks that one of `certificates` is a proof of possession. Uploads may also include the CA's certificate.
     ///
     /// # Errors
     /// The error of [`Self::check_proof`] for the first certificate, when none is a proof.
@@ -109,11 +107,11 @@ impl CertificateAuthority {
         first
     }
 
-    /// Checks a proof of possession: a certificate, of any version of X.509, that the authority itself has signed and whose
+    /// Checks a proof of possession: a certificate, of any version of X.509, that the CA itself has signed and whose
     /// common name is the verification code.
     ///
     /// # Errors
-    /// [`InvalidAuthority`], also when no code was asked for.
+    /// Fails if the proof is invalid or no verification code was requested.
     pub fn check_proof(&self, certificate: &[u8], now: Timestamp) -> Result<(), InvalidAuthority> {
         let facts = CertificateFacts::read(certificate)?;
         if facts.common_name.is_none() || facts.common_name != self.verification_code {
@@ -131,8 +129,8 @@ impl CertificateAuthority {
     }
 }
 
-/// Whether a certificate has the key of an authority, or is signed with it. The holder of its key can then
-/// sign wherever the authority is trusted.
+/// Returns whether a certificate has the key of a CA, or is signed with it. The holder of its key can then sign
+/// wherever the CA is trusted.
 pub fn is_within_authority(certificate: &[u8], authority: &[u8]) -> bool {
     let (Ok(certificate), Ok(authority)) = (parse(certificate), parse(authority)) else {
         return false;
@@ -178,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_reaches_to_its_own_key_and_to_what_that_has_signed() {
+    fn a_ca_covers_its_own_key_and_the_certificates_it_signed() {
         let ca = Ca::new("root");
         let below = ca.intermediate("below");
         assert!(is_within_authority(ca.der(), ca.der()));
@@ -213,7 +211,7 @@ mod tests {
             authority.check_proof(&ca.issue("other"), NOW),
             Err(InvalidAuthority::OtherCode)
         );
-        // Another authority of the same name.
+        // Another CA of the same name.
         let other = Ca::new("root");
         assert_eq!(
             authority.check_proof(&other.issue("c0de"), NOW),
@@ -247,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_of_version_1_is_no_authoritys() {
+    fn a_version_1_certificate_cannot_be_a_ca() {
         let older = Ca::new("root").issue_version_1("other");
         let refused = CertificateAuthority::new("root", older, NOW);
         assert_eq!(refused, Err(InvalidAuthority::OlderVersion));

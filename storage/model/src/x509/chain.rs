@@ -1,4 +1,4 @@
-//! The certificates that a peer showed.
+//! The certificate chain that a peer presented.
 
 use rustls_pki_types::CertificateDer;
 use thiserror::Error;
@@ -16,8 +16,8 @@ pub enum InvalidChain {
     TooLarge(usize),
 }
 
-/// DER certificates as TLS delivered them: the peer's own first, then what it thinks leads to an
-/// authority. TLS has proven possession of the first one's key and nothing else.
+/// DER certificates from the TLS handshake: the leaf, then unvalidated intermediates. TLS has proven only possession of
+/// the leaf's key.
 #[derive(Clone, PartialEq, Eq, bincode::Encode)]
 pub struct CertificateChain(Vec<Vec<u8>>);
 
@@ -44,13 +44,13 @@ impl CertificateChain {
         }
     }
 
-    /// The peer's own certificate.
+    /// Returns the peer's own certificate.
     pub fn leaf(&self) -> &[u8] {
         // A chain is never empty.
         self.0.first().map_or(&[], Vec::as_slice)
     }
 
-    /// The certificates that the peer sent after the leaf.
+    /// Returns the certificates that the peer sent after the leaf.
     pub fn intermediates(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter().skip(1).map(Vec::as_slice)
     }
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_is_as_large_as_it_may_be_and_no_larger() {
+    fn the_chain_size_limit_is_enforced() {
         let of = |bytes| CertificateChain::from_der(vec![vec![0; bytes - 1], vec![0]]);
         assert!(of(MAX_CHAIN_BYTES).is_ok());
         let past = MAX_CHAIN_BYTES + 1;

@@ -1,6 +1,6 @@
 use crate::time::Timestamp;
 
-/// Why a client certificate proves nothing. Says what an operator must look at; devices never see it.
+/// Client certificate errors. The messages are for operators and are never sent to devices.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
     #[error("the certificate cannot be read")]
@@ -9,10 +9,10 @@ pub enum CertificateError {
     NotYetValid(Timestamp),
     #[error("the certificate expired at {0}")]
     Expired(Timestamp),
-    /// Of a `selfSigned` identity.
+    /// For a `selfSigned` identity.
     #[error("the certificate's thumbprint {0} is not one of the identity's")]
     OtherThumbprint(String),
-    /// Of a `certificateAuthority` identity. The found name is cut to 128 characters.
+    /// For a `certificateAuthority` identity. `found` is truncated to 128 characters.
     #[error("the certificate's common name is {found:?}; it must be {expected:?}")]
     OtherCommonName { found: String, expected: String },
     #[error("no registered authority stands behind the certificate, issued by {0:?}")]

@@ -15,7 +15,7 @@ pub struct CertificateFacts {
     pub subject: String,
     /// The issuer, likewise.
     pub issuer: String,
-    /// The subject's common name; none when there is not exactly one.
+    /// The subject's common name; `None` when there is not exactly one.
     pub common_name: Option<String>,
     /// Hexadecimal digits.
     pub serial: String,
@@ -45,7 +45,7 @@ impl CertificateFacts {
         })
     }
 
-    /// Whether the certificate is valid at a time; both ends belong to it (RFC 5280 §4.1.2.5).
+    /// Checks that `now` is within the inclusive validity period (RFC 5280 §4.1.2.5).
     pub fn check_validity(&self, now: Timestamp) -> Result<(), CertificateError> {
         if now.as_secs() < self.not_before.as_secs() {
             Err(CertificateError::NotYetValid(self.not_before))
@@ -57,7 +57,7 @@ impl CertificateFacts {
     }
 }
 
-/// SHA-1 and SHA-256 of a certificate in DER, in upper-case hexadecimal.
+/// Returns the SHA-1 and SHA-256 of a DER certificate, in upper-case hexadecimal.
 pub fn thumbprints(der: &[u8]) -> [String; 2] {
     [&digest::SHA1_FOR_LEGACY_USE_ONLY, &digest::SHA256]
         .map(|algorithm| hexadecimal(digest::digest(algorithm, der).as_ref()))
@@ -70,7 +70,7 @@ pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateError>
     }
 }
 
-/// Serial numbers are compared without the leading zeros that DER asks for and some writers add.
+/// Strips the leading zeros that DER requires or some writers add, so that serial numbers compare equal.
 pub(super) fn strip_zeros(serial: &[u8]) -> &[u8] {
     let zeros = serial.iter().take_while(|byte| **byte == 0).count();
     &serial[zeros..]
@@ -97,7 +97,7 @@ fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     certificate.is_ca() && may_sign
 }
 
-/// The first 16 bytes of the SHA-256 digest.
+/// Returns the first 16 bytes of the SHA-256 digest.
 pub(super) fn half_digest(bytes: &[u8]) -> [u8; 16] {
     let digest = digest::digest(&digest::SHA256, bytes);
     let mut half = [0; 16];

@@ -1,8 +1,8 @@
-//! Certificates of X.509 versions 1 and 2, held to the rules for version 3.
+//! Validation of X.509 version 1 and 2 certificates by the rules of version 3.
 //!
-//! rustls-webpki reads version 3 only. An older certificate has a subset of the fields of version 3, in the
-//! same order: with the newer number in front it is one without extensions. Its signature is over the bytes
-//! as they were, which the algorithms here put back in the place of those that webpki has read.
+//! rustls-webpki parses only version 3. Older certificates have a subset of its fields in the same order, so changing
+//! the version yields a version 3 certificate without extensions. The signature covers the original bytes, which the
+//! algorithm wrappers here substitute during verification.
 
 use rustls_pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm};
 use x509_parser::asn1_rs::{Any, FromDer as _};
@@ -12,21 +12,21 @@ use super::facts::{parse, strip_zeros};
 
 /// `[0] EXPLICIT INTEGER 2`, which stands for version 3 (RFC 5280 §4.1.2.1).
 const VERSION_3: [u8; 5] = [0xa0, 3, 2, 1, 2];
-/// The first byte of such an element.
+/// The tag of the version element.
 const VERSION: u8 = 0xa0;
 
-/// An older certificate, as webpki can read it.
+/// A version 1 or 2 certificate, re-encoded for webpki.
 #[derive(Debug)]
 pub(super) struct OlderCertificate {
-    /// The whole of it, written as version 3.
+    /// The certificate re-encoded as version 3.
     pub(super) restated: Vec<u8>,
-    /// The signed part of that...
+    /// The TBSCertificate of `restated`.
     restated_body: Vec<u8>,
-    /// ...and the bytes that were actually signed.
+    /// The original TBSCertificate, which the signature covers.
     signed_body: Vec<u8>,
 }
 
-/// An algorithm that checks the signature of an older certificate over what was signed.
+/// An algorithm wrapper that verifies against the original TBSCertificate.
 #[derive(Debug)]
 pub(super) struct OverSignedBody<'a> {
     algorithm: &'a dyn SignatureVerificationAlgorithm,
@@ -36,7 +36,7 @@ pub(super) struct OverSignedBody<'a> {
 // === impl OlderCertificate ===
 
 impl OlderCertificate {
-    /// `None` for a certificate of version 3, and for one that cannot be read.
+    /// Returns `None` for a certificate of version 3, and for one that cannot be read.
     pub(super) fn read(der: &[u8]) -> Option<Self> {
         let certificate = parse(der).ok()?;
         if certificate.version() == X509Version::V3 {
@@ -58,7 +58,7 @@ impl OlderCertificate {
         })
     }
 
-    /// The algorithms that know what was signed.
+    /// Wraps each algorithm to verify against the original TBSCertificate.
     pub(super) fn algorithms<'a>(
         &'a self,
         known: &'a [&'a dyn SignatureVerificationAlgorithm],
@@ -96,12 +96,12 @@ impl SignatureVerificationAlgorithm for OverSignedBody<'_> {
     }
 }
 
-/// A SEQUENCE of these elements in DER.
+/// Encodes a SEQUENCE of these elements in DER.
 fn sequence(elements: &[&[u8]]) -> Vec<u8> {
     element(0x30, &elements.concat())
 }
 
-/// An element in DER.
+/// Encodes an element in DER.
 pub(super) fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = content.len().to_be_bytes();
     let digits = strip_zeros(&length);

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
-/// How PEM calls a certificate; the others are of older programs and of `openssl x509 -trustout`.
+/// PEM labels of certificates: the standard one, a legacy one and that of `openssl x509 -trustout`.
 const CERTIFICATE: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
 const REVOCATION_LIST: [&str; 1] = ["X509 CRL"];
 
@@ -36,16 +36,15 @@ pub enum InvalidPem {
     KeyStore,
 }
 
-/// Parses all certificates of a PEM text, or one in DER. The text may be in UTF-8 or UTF-16, and may have
-/// anything around the certificates; base64 alone is one as well.
+/// Parses all certificates in PEM, or one in DER or bare base64. PEM may be UTF-8 or UTF-16, with surrounding text.
 ///
 /// # Errors
-/// There is none; says what there is instead.
+/// Fails if there is no certificate, naming what was found instead.
 pub fn certificates_from(bytes: &[u8]) -> Result<Vec<Vec<u8>>, InvalidPem> {
     read(bytes, &CERTIFICATE, InvalidPem::NoCertificate)
 }
 
-/// The one certificate in PEM text, or the one that the bytes are. The same one twice is one.
+/// Parses exactly one certificate from PEM or DER, ignoring duplicates.
 ///
 /// # Errors
 /// As [`certificates_from`]; [`InvalidPem::Several`].
@@ -60,7 +59,7 @@ pub fn certificate_from(bytes: &[u8]) -> Result<Vec<u8>, InvalidPem> {
     }
 }
 
-/// The revocation list in PEM text, or the one that the bytes are.
+/// Parses exactly one revocation list from PEM or DER.
 ///
 /// # Errors
 /// As [`certificates_from`]; [`InvalidPem::SeveralLists`].
@@ -111,13 +110,13 @@ struct Section<'t> {
 impl Section<'_> {
     fn der(&self) -> Result<Vec<u8>, InvalidPem> {
         let der = decoded(self.body).ok_or(InvalidPem::Damaged)?;
-        // A trusted certificate has more behind it.
+        // Drop the trailing data of a `TRUSTED CERTIFICATE`.
         let (behind, _) = Any::from_der(&der).map_err(|_| InvalidPem::Damaged)?;
         Ok(der[..der.len() - behind.len()].to_vec())
     }
 }
 
-/// Where lines begin does not matter: configuration files indent them, variables hold all in one.
+/// Splits PEM into sections regardless of line breaks: configuration files indent lines, and variables join them.
 fn sections(text: &str) -> Result<Vec<Section<'_>>, InvalidPem> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -131,7 +130,7 @@ fn sections(text: &str) -> Result<Vec<Section<'_>>, InvalidPem> {
     Ok(found)
 }
 
-/// The bytes of base64 in lines; some programs write `\n` for their ends.
+/// Decodes base64, ignoring whitespace and the literal `\n` that some programs write.
 fn decoded(text: &str) -> Option<Vec<u8>> {
     let text = text.replace("\\r", "").replace("\\n", "");
     let digits: String = text
@@ -141,13 +140,13 @@ fn decoded(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(digits).ok()
 }
 
-/// Everything that comes as DER is a SEQUENCE with a length of more than one byte; no text begins so.
+/// Detects DER by its leading SEQUENCE with a multi-byte length, which no text starts with.
 fn is_der(bytes: &[u8]) -> bool {
     matches!(bytes, [0x30, 0x80..=0x84, ..])
 }
 
-/// Certificates and revocation lists begin with a SEQUENCE in the SEQUENCE. Other objects are recognized by
-/// their first element: a version, or the name of a type.
+/// Refuses DER keys, key stores and bundles. Their first element is a version or an OID, whereas that of a certificate
+/// or revocation list is a SEQUENCE.
 fn checked(der: &[u8]) -> Result<Vec<u8>, InvalidPem> {
     match Any::from_der(der).map(|(_, whole)| whole.data) {
         Ok([2, 1, 3, ..]) => Err(InvalidPem::KeyStore),
@@ -227,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_second_revocation_list_is_not_dropped() {
-        // Only the frame is looked at here.
+        // Only the PEM label matters here.
         let list = |name: &str| {
             testing::Ca::new(name)
                 .pem()

@@ -1,4 +1,4 @@
-//! Authorities and certificates for tests, valid around [`NOW`].
+//! CAs and certificates for tests, valid around [`NOW`].
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::time::Timestamp;
 pub(super) const NOW: Timestamp = Timestamp(1_800_000_000_000);
 pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
 pub(super) const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
-/// Of all intermediates.
+/// The serial number of every intermediate.
 pub(super) const INTERMEDIATE_SERIAL: u64 = 77;
 
 pub(super) struct Ca {
@@ -84,7 +84,7 @@ impl Ca {
         params.signed_by(&key, &self.issuer).unwrap().der().to_vec()
     }
 
-    /// As `openssl x509 -req` makes it without a file of extensions: X.509 version 1.
+    /// Issues an X.509 version 1 certificate, as `openssl x509 -req` does without an extensions file.
     pub(super) fn issue_version_1(&self, common_name: &str) -> Vec<u8> {
         self.issue_version_1_with(common_name, |_| {})
     }
@@ -101,7 +101,7 @@ impl Ca {
         let (mut fields, mut kept) = (body.data, Vec::new());
         while let Ok((behind, _)) = Any::from_der(fields) {
             let field = &fields[..fields.len() - behind.len()];
-            // Neither the version nor the extensions.
+            // Drop the version and the extensions.
             if !matches!(field[0], 0xa0 | 0xa3) {
                 kept.extend_from_slice(field);
             }
@@ -113,14 +113,14 @@ impl Ca {
         element(0x30, &parts.concat())
     }
 
-    /// A leaf with all certificates up to, but without, the root.
+    /// Returns the chain of `leaf`, excluding the root.
     pub(super) fn chain(&self, leaf: Vec<u8>) -> CertificateChain {
         let mut certificates = vec![leaf];
         certificates.extend(self.above.iter().cloned());
         CertificateChain::from_der(certificates).unwrap()
     }
 
-    /// A revocation list that is to be replaced a day after its date.
+    /// Creates a revocation list that expires a day after `dated`.
     pub(super) fn crl(&self, number: u64, serials: &[u64], dated: Timestamp) -> Vec<u8> {
         let at = time::OffsetDateTime::from_unix_timestamp(dated.as_secs() as i64).unwrap();
         let revoked = |serial: &u64| RevokedCertParams {

@@ -1,4 +1,4 @@
-//! Whether an authority of the hub stands behind a certificate.
+//! Certificate path validation against a hub's CAs.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use super::{
 };
 use crate::time::Timestamp;
 
-/// The authorities of a hub, made ready for checking certificates. Built once for each change of them.
+/// A hub's CAs, parsed for path validation. Rebuilt whenever they change.
 #[derive(Debug, Default)]
 pub struct TrustStore {
     known: Vec<Known>,
-    /// Of the verified authorities, in the order of `verified`.
+    /// Trust anchors of the verified CAs, parallel to `verified`.
     anchors: Vec<TrustAnchor<'static>>,
     /// Indices into `known`.
     verified: Vec<usize>,
@@ -32,9 +32,9 @@ struct Known {
     fingerprint: [u8; 16],
     subject: Vec<u8>,
     facts: CertificateFacts,
-    /// As the list of another authority may name it.
+    /// The CA's own issuer and serial number, since another CA may revoke it.
     issued: IssuedCertificate,
-    /// How many intermediates may stand between the authority and a leaf; none: any number.
+    /// Maximum intermediates between the CA and a leaf; `None` is unlimited.
     path_length: Option<u32>,
     verified: bool,
 }
@@ -43,9 +43,9 @@ struct Known {
 /// its certificates.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct AuthorityGrant {
-    /// The registered name of the authority...
+    /// The CA's registered name.
     pub authority: String,
-    /// ...and the first half of its certificate's SHA-256.
+    /// The first half of the SHA-256 of the CA's certificate.
     pub fingerprint: [u8; 16],
     /// The device's certificate, then the intermediates in use.
     pub path: Vec<IssuedCertificate>,
@@ -60,18 +60,18 @@ pub struct IssuedCertificate {
     pub serial: Vec<u8>,
 }
 
-/// A certificate that an authority stands behind.
+/// The result of successful path validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trusted {
     pub grant: AuthorityGrant,
-    /// When the first certificate of the path runs out.
+    /// The earliest expiry on the path.
     pub expires_at: Timestamp,
 }
 
 // === impl TrustStore ===
 
 impl TrustStore {
-    /// An authority whose certificate cannot be read validates nothing; none such is ever stored.
+    /// Builds the store. Skips CAs with a malformed certificate, which are never stored anyway.
     pub fn new<'a>(authorities: impl IntoIterator<Item = &'a CertificateAuthority>) -> Self {
         let mut store = Self::default();
         for authority in authorities {
@@ -105,13 +105,12 @@ impl TrustStore {
         self.revoked.extend(authority.revoked.clone());
     }
 
-    /// Checks that a verified authority stands behind a chain whose leaf carries `name` as its common name:
-    /// signatures, validity, basic and name constraints, key usage and revocation of every certificate on the
-    /// path (RFC 5280 §6). Intermediates are taken as the peer sent them. The leaf may be of any version of
-    /// X.509; intermediates must be of version 3.
+    /// Checks that `chain` leads to a verified CA and that the leaf's common name is `name`. Validates signatures,
+    /// validity, basic and name constraints, key usage and revocation along the path (RFC 5280 §6), using the
+    /// intermediates that the peer sent. The leaf may be of any X.509 version; intermediates must be version 3.
     ///
     /// # Errors
-    /// [`CertificateError`], the first rule that says no.
+    /// Returns the first failed check.
     pub fn verify(
         &self,
         chain: &CertificateChain,
@@ -175,7 +174,7 @@ impl TrustStore {
         }
     }
 
-    /// Whether a session's grant is still valid.
+    /// Returns whether a session's grant is still valid.
     pub fn holds(&self, grant: &AuthorityGrant) -> bool {
         let stands = self.known.iter().any(|known| {
             known.verified
@@ -186,8 +185,7 @@ impl TrustStore {
         stands && !grant.path.iter().any(|one| self.is_revoked(one))
     }
 
-    /// The checks that webpki leaves to its caller: it trusts an anchor without looking at it, and knows no
-    /// revocation lists but those given to it.
+    /// Checks the anchor's own validity and constraints, and revocation, which webpki leaves to its caller.
     fn check_anchor_and_revocation(
         &self,
         path: &VerifiedPath<'_>,
@@ -229,7 +227,7 @@ impl TrustStore {
                 fingerprint: known.fingerprint,
                 path: issued,
             },
-            // The last second belongs to it.
+            // `not_after` is inclusive.
             expires_at: expires_at.saturating_add(Duration::from_secs(1)),
         })
     }
@@ -247,7 +245,7 @@ impl TrustStore {
             .any(|list| list.revokes(&one.issuer, &one.serial))
     }
 
-    /// An authority that would stand behind the chain, were its possession proven.
+    /// Returns a more specific error if the chain names a registered but unverified CA.
     fn why_unknown(&self, chain: &CertificateChain) -> Option<CertificateError> {
         std::iter::once(chain.leaf())
             .chain(chain.intermediates())

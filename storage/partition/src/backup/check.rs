@@ -1,4 +1,4 @@
-//! Checks the rows of a backup. Checksums show damage on the way, but a hub's owner may hand in a file with any content.
+//! Validates backup rows. Checksums detect corruption, but a hub's owner can upload a crafted file.
 
 use bytes::Bytes;
 use roost_engine::TableId;
@@ -13,7 +13,7 @@ use crate::table::{
     feedback, file, job, membership, queue_expiry, session,
 };
 
-/// No counter in use comes near it, and none that is below can overflow.
+/// Far above any real counter, and low enough that counters cannot overflow.
 const HIGHEST_COUNTER: u64 = 1 << 62;
 
 /// Decodes a row of any table but those of identities and twins.

@@ -19,17 +19,17 @@ pub struct BackupFiles {
 }
 
 impl BackupFiles {
-    /// The contents that have not come.
+    /// Returns the contents not yet received.
     pub fn missing(&self) -> &BTreeSet<FileContent> {
         &self.missing
     }
 
-    /// The number of those that have.
+    /// Returns the number of contents received.
     pub fn received(&self) -> u64 {
         self.received
     }
 
-    /// Notes that all bytes of a content have come.
+    /// Marks `content` as fully received.
     pub fn receive(&mut self, content: &FileContent) {
         self.received += u64::from(self.missing.remove(content));
     }

@@ -7,7 +7,7 @@ use crate::op::IdentityPut;
 use crate::outcome::Outcome;
 
 impl Command {
-    /// Does the command's work; a refusal is an outcome like any other.
+    /// Applies the command. A rejection is returned as an outcome, not an error.
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Outcome, PartitionError> {
         let outcome = match self {
             Self::CreateIdentity(op) => op

@@ -22,7 +22,7 @@ fn symmetric(byte: u8) -> SymmetricKeys {
     }
 }
 
-/// One command of each kind, with every field set.
+/// Returns one command of each kind, with every field set.
 fn commands() -> Vec<Command> {
     let identity: roost_model::Identity = "d/m".parse().unwrap();
     let draft = NewIdentity {
@@ -169,7 +169,7 @@ fn commands() -> Vec<Command> {
     .collect()
 }
 
-/// Bytes that stand in logs on disks: they may never be read otherwise.
+/// Golden bytes. Existing logs contain them, so their meaning must never change.
 const GOLDEN: [&str; 24] = [
     "01fbe8030100016401016d0101037768790010010101010101010101010101010101011002020202\
      02020202020202020202020201100303030303030303030303030303030310040404040404040404\
@@ -215,7 +215,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn version_one_is_written_as_ever() {
+fn version_one_has_a_stable_encoding() {
     let commands = commands();
     assert_eq!(commands.len(), GOLDEN.len(), "each command has its bytes");
     for (command, golden) in commands.into_iter().zip(GOLDEN) {
@@ -224,7 +224,7 @@ fn version_one_is_written_as_ever() {
             commands: vec![command],
             hub: None,
         };
-        // Nothing about the hub: one byte at the end.
+        // `hub: None` is one trailing byte.
         let golden = format!("{golden}00");
         assert_eq!(hex(&envelope.encode()), golden, "{envelope:?}");
         assert_eq!(Envelope::decode(&envelope.encode()), Ok(envelope));
@@ -232,7 +232,7 @@ fn version_one_is_written_as_ever() {
 }
 
 #[test]
-fn the_hubs_event_settings_are_encoded_behind_the_commands() {
+fn the_hubs_event_settings_are_encoded_after_the_commands() {
     let envelope = Envelope {
         at: Timestamp(1),
         commands: Vec::new(),

@@ -14,11 +14,10 @@ use super::Context;
 use crate::error::PartitionError;
 use crate::hub_events::HubEvents;
 
-/// The hub speaks, not the device.
+/// These events are attributed to the hub, not the device.
 const HUB: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
 
-/// Events of one entry lie in a row together, and a row travels in one piece: no more bytes than these, and
-/// one event.
+/// Flush threshold for pending events, because a row is transferred whole. A row exceeds it by at most one event.
 const ROW_BYTES: usize = 1 << 20;
 
 /// One event of the hub about an identity.
@@ -31,7 +30,7 @@ struct Announcement<'a> {
 }
 
 impl Context<'_> {
-    /// A twin was changed by a patch, or replaced.
+    /// Emits a twin change event.
     pub(crate) fn announce_twin_change(
         &mut self,
         record: &IdentityRecord,
@@ -52,7 +51,7 @@ impl Context<'_> {
         self.announce(announcement, notice)
     }
 
-    /// Reports what a new twin, which is about to be stored, changes in the digital twin of a device with a model.
+    /// Emits a digital twin change event for a device with a model. Must be called before `after` is stored.
     pub(super) fn announce_digital_twin(
         &mut self,
         identity: &Identity,
@@ -78,7 +77,7 @@ impl Context<'_> {
         )
     }
 
-    /// A device has connected with a model. If it had none before, the patch has its whole digital twin.
+    /// Emits a digital twin change event if the model changed. For a first model, it contains the whole digital twin.
     pub(crate) fn announce_model_change(
         &mut self,
         record: &IdentityRecord,
@@ -123,7 +122,7 @@ impl Context<'_> {
         }
     }
 
-    /// An identity was created, or deleted with this twin.
+    /// Emits the event for a created or deleted identity.
     pub(crate) fn announce_lifecycle(
         &mut self,
         record: &IdentityRecord,
@@ -153,9 +152,9 @@ impl Context<'_> {
         self.announce(announcement, &document)
     }
 
-    /// An identity that had no session has one, or one that had has none any more.
+    /// Emits the event for an identity that connected or disconnected.
     ///
-    /// Consumers keep the highest sequence number, compared as text: it has 64 hexadecimal digits.
+    /// The sequence number is padded to 64 hex digits, because consumers compare it as a string.
     pub(crate) fn announce_connection(
         &mut self,
         identity: &Identity,
@@ -183,7 +182,7 @@ impl Context<'_> {
         self.announce(announcement, &body)
     }
 
-    /// A device stream has begun or ended.
+    /// Emits the event for a device stream that opened or closed.
     pub(crate) fn announce_stream(
         &mut self,
         generation: Generation,
@@ -202,7 +201,7 @@ impl Context<'_> {
         self.announce(announcement, stream)
     }
 
-    /// A job has ended for a target, with this record.
+    /// Emits the event for a job target that finished.
     pub(crate) fn announce_job_record(
         &mut self,
         job: &JobId,

@@ -12,7 +12,7 @@ use crate::table::PARTITION;
 use crate::table::entry::{self, ChildIndex};
 
 impl Context<'_> {
-    /// A value of one of the state machine's own keyspaces.
+    /// Reads a value from one of the state machine's own keyspaces.
     pub(crate) fn entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
         let row = self.tx.get(PARTITION, &entry::tail(key))?;
         row.map(|row| entry::decode_own(&row)).transpose()

@@ -8,13 +8,12 @@ use crate::table::mark::{self, Mark};
 use crate::table::{self, EVENT, PARTITION, SESSION};
 
 impl Context<'_> {
-    /// The time that events stored now are given: that of the envelope, and never before that of
-    /// earlier events.
+    /// Returns the enqueue time for new events: the envelope's time, clamped to be monotonic.
     pub(crate) fn enqueue_time(&self) -> Timestamp {
         self.at.max(self.row.last_enqueued_at)
     }
 
-    /// Stores `count` encoded records as one batch; gives the first one's sequence number.
+    /// Stores `count` encoded records as one batch and returns the first sequence number.
     pub(crate) fn store_events(
         &mut self,
         count: u32,
@@ -41,7 +40,7 @@ impl Context<'_> {
         Ok(base)
     }
 
-    /// Writes the rows of sessions that progressed, and a mark.
+    /// Writes the dirty session rows and a [`Mark`].
     fn write_sessions(&mut self) {
         let tx = &mut self.tx;
         self.sessions.write().write_dirty(|key, state| {
@@ -58,7 +57,7 @@ impl Context<'_> {
         self.row.sessions_written_bytes = mark.bytes;
     }
 
-    /// Gives up all batches that end at or before `before`.
+    /// Deletes all batches that end at or before `before`.
     pub(crate) fn trim(&mut self, before: SequenceNumber) -> Result<(), PartitionError> {
         let end = self.batch_boundary(before)?;
         let begin = self.row.begin;
@@ -80,7 +79,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// The last place at or before `sequence` where a batch begins or the stream ends.
+    /// Returns the last batch boundary at or before `sequence`.
     fn batch_boundary(&self, sequence: SequenceNumber) -> Result<SequenceNumber, PartitionError> {
         if sequence >= self.row.next {
             return Ok(self.row.next);

@@ -9,7 +9,7 @@ use crate::table::FEEDBACK;
 use crate::table::feedback;
 
 impl Context<'_> {
-    /// Keeps a record, if there is one to keep. When as many wait as may, the oldest goes.
+    /// Queues a feedback record, if any, evicting the oldest when the queue is full.
     pub(crate) fn add_feedback(&mut self, record: Option<FeedbackRecord>, limits: &QueueLimits) {
         let Some(record) = record else { return };
         let waiting = self.row.feedback_next - self.row.feedback_begin;
@@ -25,7 +25,7 @@ impl Context<'_> {
         self.tx.put(FEEDBACK, &tail, value);
     }
 
-    /// A record that waits.
+    /// Reads a pending feedback record.
     pub(crate) fn feedback_record(
         &self,
         number: u64,
@@ -36,7 +36,7 @@ impl Context<'_> {
             .transpose()
     }
 
-    /// Whether a record is about an identity that is still there.
+    /// Returns whether the record's identity still exists with the same generation.
     pub(crate) fn is_current(&self, record: &FeedbackRecord) -> Result<bool, PartitionError> {
         let identity: &Identity = &record.identity;
         let found = self.identity(identity)?;

@@ -34,7 +34,7 @@ impl Context<'_> {
             .transpose()
     }
 
-    /// The identity, or the refusal that says that it is missing.
+    /// Returns the identity's record, or a not-found rejection.
     pub(crate) fn existing(&self, identity: &Identity) -> Result<IdentityRecord, Stop> {
         let missing = if identity.is_module() {
             Rejection::ModuleNotFound
@@ -44,7 +44,7 @@ impl Context<'_> {
         Ok(self.identity(identity)?.ok_or(missing)?)
     }
 
-    /// Whether an identity may connect and send.
+    /// Returns whether an identity may connect and send.
     pub(crate) fn is_enabled(&self, record: &IdentityRecord) -> Result<bool, PartitionError> {
         Ok(record.effective_status(|device| self.identity(device))? == Status::Enabled)
     }
@@ -54,7 +54,7 @@ impl Context<'_> {
         self.tx.put(IDENTITY, &key, table::identity::encode(record));
     }
 
-    /// The modules of a device, in the order of their ids.
+    /// Returns the modules of a device, in the order of their ids.
     pub(crate) fn modules(&self, device: &DeviceId) -> Result<Vec<IdentityRecord>, PartitionError> {
         let (from, to) = table::identity::module_range(device);
         let rows = self.tx.collect(IDENTITY, &from, &to)?;
@@ -63,7 +63,7 @@ impl Context<'_> {
             .collect()
     }
 
-    /// Ends the identity's session, if it has one, and notes it in its record, which the caller puts.
+    /// Ends the identity's session, if any, and updates `record`, which the caller must store.
     pub(crate) fn end_session(
         &mut self,
         record: &mut IdentityRecord,
@@ -83,8 +83,7 @@ impl Context<'_> {
         Ok(Some(state.ended(record.identity.clone())))
     }
 
-    /// As [`Context::end_session`], if the identity's session rests on a key that it has no more, or
-    /// on another way to authenticate.
+    /// Ends the session if the key or authentication method that it used is no longer valid.
     pub(crate) fn end_session_without_key(
         &mut self,
         record: &mut IdentityRecord,

@@ -1,4 +1,4 @@
-//! Keeping indexes in step with the twins.
+//! Index maintenance on twin writes.
 
 use roost_model::TwinRef;
 
@@ -8,9 +8,8 @@ use crate::index;
 use crate::table::{INDEX, TWIN};
 
 impl Context<'_> {
-    /// Updates an identity's index rows from its twin in the transaction to the new twin. Called before the
-    /// twin is written. A deleted twin becomes a new one: without properties, as [`TwinRef::NEW`], no row is
-    /// left.
+    /// Updates an identity's index rows to match `new`. Must be called before the twin is written. Passing
+    /// [`TwinRef::NEW`] removes them all.
     pub(crate) fn reindex(&mut self, key: &[u8], new: &TwinRef<'_>) -> Result<(), PartitionError> {
         if self.catalog.indexes.is_empty() {
             return Ok(());

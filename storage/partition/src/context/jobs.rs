@@ -1,4 +1,4 @@
-//! Rows of jobs. Whatever changes a row changes its indexes and counters in the same write.
+//! Job rows. Indexes and counters are updated in the same write as their rows.
 
 use bincode::{Decode, Encode};
 use roost_model::job::{Job, JobCounts, JobId, JobShare, TargetRecord, TargetState};
@@ -34,7 +34,7 @@ impl Context<'_> {
         }
     }
 
-    /// The partition's share of the job with this id and number.
+    /// Returns the partition's share of the job with this id and number.
     pub(crate) fn share(
         &self,
         id: &JobId,
@@ -73,7 +73,7 @@ impl Context<'_> {
         self.job_row(&job::record_tail(id, &identity_key(identity)))
     }
 
-    /// Replaces the record `before` by `after`. The caller puts the share.
+    /// Replaces `before` with `after` and updates the counts in `share`, which the caller must store.
     pub(crate) fn put_target_record(
         &mut self,
         share: &mut JobShare,
@@ -101,7 +101,7 @@ impl Context<'_> {
     }
 }
 
-/// Changes each counter to which a record adds.
+/// Applies `change` to each counter that includes `record`.
 fn count(counts: &mut JobCounts, record: &TargetRecord, change: impl Fn(u64) -> u64) {
     let by_state = match record.state {
         TargetState::Pending => &mut counts.pending,

@@ -17,7 +17,7 @@ pub(crate) struct Queue<'q> {
     pub(crate) identity: &'q Identity,
     pub(crate) key: Vec<u8>,
     pub(crate) header: QueueHeader,
-    /// The device's session, which holds what it has received.
+    /// The device's current session, whose message locks are valid.
     pub(crate) session: Option<ConnectionEpoch>,
     before: QueueHeader,
 }
@@ -54,7 +54,7 @@ impl<'q> Queue<'q> {
             .transpose()
     }
 
-    /// The messages, in the order in which they came.
+    /// Iterates over the messages in enqueue order.
     pub(crate) fn messages(
         &self,
         context: &Context<'_>,
@@ -66,7 +66,7 @@ impl<'q> Queue<'q> {
         })
     }
 
-    /// The dead letters, in the order in which their messages came.
+    /// Iterates over the dead letters in enqueue order.
     pub(crate) fn dead_letters(
         &self,
         context: &Context<'_>,
@@ -111,7 +111,7 @@ impl<'q> Queue<'q> {
         context.tx.put(QUEUE, &tail, value);
     }
 
-    /// Takes a message out of the queue for good.
+    /// Deletes a message and its content.
     pub(crate) fn remove(
         &mut self,
         context: &mut Context<'_>,
@@ -158,13 +158,13 @@ impl<'q> Queue<'q> {
         Ok(())
     }
 
-    /// Forgets a dead letter, its content included.
+    /// Deletes a dead letter and its content.
     pub(crate) fn forget(&mut self, context: &mut Context<'_>, sequence: Sequence) {
         self.take_dead(context, sequence);
         self.remove_content(context, sequence);
     }
 
-    /// Takes a dead letter out; its content stays.
+    /// Removes a dead letter but keeps its content.
     pub(crate) fn take_dead(&mut self, context: &mut Context<'_>, sequence: Sequence) {
         let tail = queue::dead_letter_tail(&self.key, sequence);
         context.tx.delete(QUEUE, &tail);
@@ -221,7 +221,7 @@ impl<'q> Queue<'q> {
 }
 
 impl Context<'_> {
-    /// Removes an identity's queue and dead letters: the identity goes.
+    /// Removes the queue and dead letters of an identity that is being deleted.
     pub(crate) fn drop_queue(&mut self, identity: &Identity) -> Result<(), PartitionError> {
         let mut queue = Queue::open(self, identity)?;
         if queue.header.depth > 0 {

@@ -20,8 +20,8 @@ const NOTHING: RetainedLimits = RetainedLimits {
 };
 
 impl Context<'_> {
-    /// Makes a record, which will have this sequence number, the retained message of its topic. False if that would
-    /// take its device past a limit; nothing is changed then.
+    /// Makes `record`, to be stored at `sequence`, its topic's retained message. Returns `false`, changing nothing, if
+    /// its device would exceed a limit.
     pub(crate) fn retain(
         &mut self,
         record: &Record,
@@ -112,7 +112,7 @@ impl Context<'_> {
         Ok(usage.unwrap_or(NOTHING))
     }
 
-    /// Remembers that a record was refused, because its repetition would else be acknowledged as a duplicate.
+    /// Records the refusal, so that a resend is not acknowledged as a duplicate.
     pub(crate) fn note_refused(&mut self, record: &Record) -> Result<(), PartitionError> {
         let (epoch, last) = (record.epoch(), record.sequence());
         let first = self
@@ -123,7 +123,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Whether a repeated record lies between two that were refused.
+    /// Returns whether a resent record falls within its session's range of refused records.
     pub(crate) fn may_have_been_refused(&self, record: &Record) -> Result<bool, PartitionError> {
         let refused = self.refused_records(record)?;
         Ok(refused
@@ -135,7 +135,7 @@ impl Context<'_> {
         Ok(refused.filter(|refused: &RefusedRecords| refused.epoch == record.epoch()))
     }
 
-    /// Publishes the will of a plain session, if it has one. Past the limits it is not retained.
+    /// Publishes a plain MQTT session's will, if any. It is retained only if the limits allow.
     pub(crate) fn publish_will(
         &mut self,
         identity: &Identity,
@@ -150,7 +150,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Stores an event in the name of a session that has ended.
+    /// Stores an event on behalf of an ended session.
     pub(crate) fn store_will(
         &mut self,
         identity: &Identity,

@@ -10,7 +10,7 @@ use crate::session::SessionState;
 use crate::table::{self, TWIN};
 
 impl Context<'_> {
-    /// An identity's twin, whether it is stored or not.
+    /// Returns an identity's twin, or the default if none is stored.
     pub(crate) fn twin(&self, identity: &Identity) -> Result<Twin, PartitionError> {
         let row = self.tx.get(TWIN, &identity_key(identity))?;
         row.map_or_else(|| Ok(Twin::default()), table::twin::decode)

@@ -1,4 +1,4 @@
-//! Which indexes there are.
+//! The catalog of a partition's indexes.
 
 use bincode::{Decode, Encode};
 use roost_engine::View;
@@ -16,7 +16,7 @@ const TAIL: [u8; 1] = [0];
 /// The indexes of a partition, oldest first. One row.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub(crate) struct Catalog {
-    /// Numbers are not given out twice: rows of an index that went can't be taken for another's.
+    /// Ids are never reused, so a dropped index's rows cannot be mistaken for another's.
     next_id: u32,
     pub(crate) indexes: Vec<Index>,
 }
@@ -28,12 +28,12 @@ pub(crate) struct Index {
     pub(crate) progress: Progress,
 }
 
-/// How far an index has been built. Twins that are written are in it at once, wherever they stand.
+/// Backfill progress. Twins written meanwhile are indexed immediately, whatever their key.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Progress {
-    /// All twins up to this key are in it.
+    /// Twins up to this key are indexed.
     UpTo(Vec<u8>),
-    /// All are.
+    /// All twins are indexed.
     Built,
 }
 
@@ -57,12 +57,12 @@ impl Catalog {
         )
     }
 
-    /// Tail and value of the row.
+    /// Returns the tail and value of the row.
     pub(crate) fn row(&self) -> ([u8; 1], Vec<u8>) {
         (TAIL, codec::encode(VERSION, self))
     }
 
-    /// The number of the index over a path, if it is built.
+    /// Returns the number of the index over a path, if it is built.
     pub(crate) fn usable(&self, path: &IndexPath) -> Option<u32> {
         self.find(path)
             .filter(|index| index.progress == Progress::Built)
@@ -77,7 +77,7 @@ impl Catalog {
         self.indexes.iter_mut().find(|index| index.path == *path)
     }
 
-    /// Adds an index of which nothing is built.
+    /// Adds an empty index.
     pub(crate) fn add(&mut self, path: IndexPath) {
         self.indexes.push(Index {
             id: self.next_id,
@@ -87,7 +87,7 @@ impl Catalog {
         self.next_id = self.next_id.wrapping_add(1);
     }
 
-    /// Takes an index out; its number, whose rows are to go.
+    /// Removes an index and returns its id, so that the caller can delete its rows.
     pub(crate) fn remove(&mut self, path: &IndexPath) -> Option<u32> {
         let at = self.indexes.iter().position(|index| index.path == *path)?;
         Some(self.indexes.remove(at).id)

@@ -15,14 +15,14 @@ const TAG: u8 = 1;
 /// Tag, index, digest.
 const PREFIX_LEN: usize = 1 + 4 + 8;
 
-/// The tail at which an index's rows begin.
+/// Returns the tail at which an index's rows begin.
 pub(crate) fn prefix_of_index(id: u32) -> Vec<u8> {
     let mut prefix = vec![TAG];
     prefix.extend_from_slice(&id.to_be_bytes());
     prefix
 }
 
-/// The tail of the row that a twin has in an index; `None` if it has none: no primitive stands there.
+/// Returns the tail of a twin's index row, or `None` if the value at `path` is not a primitive.
 pub(crate) fn entry_of(
     id: u32,
     path: &IndexPath,
@@ -42,7 +42,7 @@ pub(crate) fn entry_of(
     Some(tail)
 }
 
-/// The tail prefix of the rows whose value may equal a constant.
+/// Returns the tail prefix of the rows whose value may equal a constant.
 pub(crate) fn prefix_of_literal(id: u32, literal: &Literal) -> Option<Vec<u8>> {
     let digest = match literal {
         Literal::Null => digest(0, &[]),
@@ -54,7 +54,7 @@ pub(crate) fn prefix_of_literal(id: u32, literal: &Literal) -> Option<Vec<u8>> {
     Some(with_digest(id, digest))
 }
 
-/// The first tail behind all that begin with a prefix.
+/// Returns the exclusive upper bound of the tails that start with `prefix`.
 pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -66,12 +66,12 @@ pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
-/// The identity key in the tail of a row.
+/// Returns the identity key in the tail of a row.
 pub(crate) fn identity_key(tail: &[u8]) -> Option<&[u8]> {
     tail.get(PREFIX_LEN..)
 }
 
-/// How many rows begin with one of these; counts to `limit` and no further.
+/// Counts the rows that start with any of `prefixes`, up to `limit`.
 pub(crate) fn count(
     view: &View,
     at: Prefix,
@@ -97,7 +97,7 @@ pub(crate) fn count(
 
 /// Numbers that compare as equal have equal digests.
 fn of_number(number: Number) -> u64 {
-    // Zero has a sign that does not count.
+    // Adding 0.0 normalizes negative zero.
     digest(2, &(number.as_f64() + 0.0).to_bits().to_be_bytes())
 }
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_prefix_is_behind_all_that_begins_with_it() {
+    fn the_end_of_a_prefix_is_after_all_that_begins_with_it() {
         assert_eq!(end_of(&[1, 2]), [1, 3]);
         assert_eq!(end_of(&[1, 0xff, 0xff]), [2]);
     }

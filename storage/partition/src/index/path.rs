@@ -8,7 +8,7 @@ use roost_model::query::Lookup;
 use roost_model::twin::ValueRef;
 use roost_model::{TwinRef, TwinSection};
 
-/// A property of twins, wherever it may be.
+/// An indexable path in any twin section.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub struct IndexPath {
     section: Section,
@@ -24,7 +24,7 @@ enum Section {
 }
 
 impl IndexPath {
-    /// `None` for a path that is too long or names no property.
+    /// Returns `None` for a path that is too long or names no property.
     pub fn of(lookup: &Lookup) -> Option<Self> {
         let (section, names) = match lookup {
             Lookup::Tags(names) => (Section::Tags, names),

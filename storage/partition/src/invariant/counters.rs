@@ -1,4 +1,4 @@
-//! The partition row has the right counts, and its counters are ahead of everything given out.
+//! The partition row has the right counts, and no issued value exceeds its counter.
 
 use std::collections::BTreeSet;
 

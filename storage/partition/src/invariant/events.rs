@@ -1,4 +1,4 @@
-//! Events lie without gaps, in the order of time, and in the order in which sessions sent them.
+//! Events are contiguous, ordered by time, and in send order within each session.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
     });
     found.require(
         row.begin <= row.sessions_written_at,
-        "progress can be told",
+        "session progress is recoverable",
         || format!("{} after {}", row.begin, row.sessions_written_at),
     );
     for (identity, state) in reader.sessions()? {

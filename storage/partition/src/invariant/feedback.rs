@@ -1,4 +1,4 @@
-//! Records of feedback that wait lie without gaps, and batches are not empty.
+//! Pending feedback records are contiguous, and batches are not empty.
 
 use super::Findings;
 use crate::error::PartitionError;

@@ -14,7 +14,7 @@ use crate::table::{QUEUE, QUEUE_EXPIRY, identity, queue_expiry};
 #[derive(Debug, Default)]
 struct Kept {
     header: Option<QueueHeader>,
-    /// With the tail under which each is due.
+    /// Each message's tail in the expiry table.
     messages: BTreeMap<Sequence, Vec<u8>>,
     contents: BTreeSet<Sequence>,
     letters: BTreeSet<Sequence>,
@@ -100,7 +100,7 @@ fn rows(reader: &Reader, found: &mut Findings) -> Result<BTreeMap<Vec<u8>, Kept>
     let mut kept: BTreeMap<Vec<u8>, Kept> = BTreeMap::new();
     for (tail, value) in rows {
         let split = queue::split_tail(&tail);
-        found.require(split.is_some(), "a queue's row has a place", || {
+        found.require(split.is_some(), "a queue row has a valid key", || {
             tail.escape_ascii().to_string()
         });
         let Some((key, kind)) = split else { continue };

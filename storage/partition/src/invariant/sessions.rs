@@ -71,7 +71,7 @@ fn owner(
     Ok(())
 }
 
-/// The state with the progress that its row knows of.
+/// Returns `state` with the progress fields of `row`.
 fn same_progress(state: &SessionState, row: &SessionState) -> SessionState {
     SessionState {
         last_sequence: row.last_sequence,

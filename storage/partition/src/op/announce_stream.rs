@@ -1,4 +1,4 @@
-//! Stores the event that a device stream has begun or ended.
+//! Emits an event for a device stream that opened or closed.
 
 use roost_model::Generation;
 use roost_model::device_stream::StreamSummary;

@@ -13,25 +13,24 @@ use crate::rejection::AppendRejection;
 use crate::sessions::{Sessions, Verdict};
 use crate::table::{self, SESSION};
 
-/// The events of many senders, in the order in which each of them sent its own. The bytes that are
-/// replicated here are the bytes that are stored, unless some of the records are not to be.
+/// Events from many senders, in each sender's order. The replicated bytes are stored verbatim, minus any duplicate or
+/// refused records.
 ///
 /// Never refused as a whole.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendEvents {
     /// The number of records.
     pub count: u32,
-    /// That many encoded records, one behind the other.
+    /// The concatenated encoded records.
     pub records: Bytes,
 }
 
 /// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Appended {
-    /// Where the first stored event of the batch stands; where the next one will, if none was stored.
+    /// The first stored event's sequence number, or the end of the stream if none was stored.
     pub base: SequenceNumber,
-    /// The refused records by their place in the append, ascending. A record that was stored before
-    /// is not among them: it is acknowledged again.
+    /// The refused records, by ascending index. Duplicates are acknowledged again, not listed.
     pub exceptions: Vec<(u32, AppendRejection)>,
 }
 
@@ -98,7 +97,7 @@ fn retain(
         Verdict::Duplicate if context.may_have_been_refused(record)? => Ok(refused),
         Verdict::Store if !context.retain(record, sequence)? => {
             context.note_refused(record)?;
-            // No event will tell a restarted replica that the number is used up.
+            // Persist the consumed sequence number: there is no event from which to recover it after a restart.
             if let Some(state) = sessions.get(record.identity_key()) {
                 context.tx.put_unread(
                     SESSION,
@@ -128,12 +127,12 @@ fn admit_without_session(
     })
 }
 
-/// The records that are to be stored. As long as that is all of them, nothing is copied.
+/// Collects the records to store, copying only once one is dropped.
 struct RecordFilter<'a> {
     all: &'a [u8],
     /// Bytes looked at so far.
     passed: usize,
-    /// The records to store among those, once there was one that is not.
+    /// The accepted records; `None` until one is dropped.
     kept: Option<Vec<u8>>,
     stored: u32,
 }

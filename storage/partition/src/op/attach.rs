@@ -13,22 +13,21 @@ use crate::session::SessionState;
 use crate::table::{self, SESSION};
 use crate::will::Will;
 
-/// The newest session wins: the one before it is over, and its will is not published (renewing a
-/// token is a new connection). That of a plain MQTT session is, before anything that the new one sends.
+/// Replaces any existing session without publishing its will, because renewing a token means reconnecting. A plain MQTT
+/// session's will is published, before any event of the new session.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`],
 /// [`Rejection::IdentityChanged`] and [`Rejection::Disabled`].
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct Attach {
-    /// The identity of the session.
     pub identity: Identity,
-    /// The generation of the identity that the credential was checked against...
+    /// The identity's generation when the credential was checked.
     pub generation: Generation,
-    /// ...and its version.
+    /// The identity's entity tag when the credential was checked.
     pub identity_etag: ETag,
     /// The node that holds the connection.
     pub node: NodeId,
-    /// The start of that node.
+    /// The node's incarnation when the connection was made.
     pub incarnation: Incarnation,
     /// How the connection was authenticated.
     pub auth: AuthMethod,
@@ -40,9 +39,9 @@ pub struct Attach {
     pub protocol: u8,
     /// The Plug and Play model that the device named.
     pub model_id: Option<String>,
-    /// The key of the identity's own that signed the connection's token, if one did.
+    /// The identity's key that signed the token, if any.
     pub key: Option<KeyFingerprint>,
-    /// When the credential runs out, if it does.
+    /// When the credential expires, if ever.
     pub expires_at: Option<Timestamp>,
     /// Stored as telemetry if the connection is lost.
     pub will: Option<Will>,
@@ -51,9 +50,9 @@ pub struct Attach {
 /// The result of an attach.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Attached {
-    /// The new session's.
+    /// The new session's epoch.
     pub epoch: ConnectionEpoch,
-    /// The session that it took the place of.
+    /// The session that this one replaced.
     pub replaced: Option<EndedSession>,
     /// The subscriptions resumed from the identity's last connection, if both asked for a persistent session.
     pub resumed: Option<Channels>,

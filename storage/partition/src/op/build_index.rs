@@ -9,18 +9,16 @@ use crate::error::PartitionError;
 use crate::index::{self, IndexPath, Progress};
 use crate::table::{INDEX, TWIN};
 
-/// The most twins that a step takes in: it holds up everything behind it in the log.
+/// Maximum twins per step, because a step delays all later log entries.
 const MAX_STEP: u32 = 4096;
 
-/// Takes the next twins into the index over a path; the first step makes the index. Does nothing when the
-/// index is built already, or can't be made.
+/// Indexes the next batch of twins, creating the index first if needed. A no-op if it is complete or there is no room.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct BuildIndex {
-    /// The path to index.
     pub path: IndexPath,
-    /// The most indexes there may be.
+    /// The maximum number of indexes.
     pub most: u32,
-    /// An index that may go if there are that many already.
+    /// The index to evict if that maximum is reached.
     pub instead_of: Option<IndexPath>,
     /// How many twins this step may look at, 1 to 4,096.
     pub step: u32,
@@ -33,7 +31,7 @@ pub enum IndexStep {
     Unfinished,
     /// Every twin is in the index.
     Built,
-    /// There are as many indexes as there may be, and none could go.
+    /// The index limit is reached and none could be evicted.
     NoRoom,
 }
 
@@ -77,7 +75,7 @@ impl BuildIndex {
         })
     }
 
-    /// Makes the index, in place of another one if need be.
+    /// Creates the index, evicting `instead_of` if needed. Returns `false` if there is no room.
     fn make(&self, context: &mut Context<'_>) -> bool {
         if context.catalog.indexes.len() >= self.most as usize {
             let Some(id) = self

@@ -22,7 +22,7 @@ pub struct Connect {
     pub attach: Attach,
     /// The client's address.
     pub peer: String,
-    /// For the module of a client.
+    /// Applied when creating a client's module.
     pub limits: RegistryLimits,
 }
 

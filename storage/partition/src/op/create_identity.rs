@@ -8,29 +8,26 @@ use super::scopes::Scopes;
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 
-/// The caller's fields of a new identity. Keys are drawn before this is proposed.
+/// The caller-supplied fields of a new identity. Keys are generated before proposing.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct NewIdentity {
-    /// The identity to create.
     pub identity: Identity,
-    /// A module is always enabled: it is its device that can be disabled.
+    /// Must be enabled for a module; only devices can be disabled.
     pub status: Status,
     /// At most [`MAX_STATUS_REASON_CHARS`] characters.
     pub status_reason: Option<String>,
-    /// How it proves who it is.
     pub authentication: Authentication,
     /// Makes it an Edge device, with its own modules.
     pub edge: Option<Box<EdgeKeys>>,
-    /// Of an Edge device: its own scope, made up when none is given. Of a leaf device: its parent's.
+    /// An Edge device's own scope (generated if absent), or the scope of a leaf device's parent.
     pub device_scope: Option<String>,
-    /// The scope of an Edge device's parent. Not looked at for a leaf device.
+    /// The scope of an Edge device's parent. Ignored for a leaf device.
     pub parent_scopes: Vec<String>,
     /// The manager of a module. At most [`MAX_MANAGED_BY_CHARS`] characters.
     pub managed_by: Option<String>,
 }
 
-/// How full a registry may be. The proposer's settings travel with the command, so that replicas with
-/// other settings come to the same result.
+/// Registry size limits. Carried in the command, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RegistryLimits {
     /// The most devices and modules in this partition: the hub's quota less those of the other partitions.
@@ -45,9 +42,7 @@ pub struct RegistryLimits {
 /// [`Rejection::TooManyModules`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct CreateIdentity {
-    /// The identity to be.
     pub draft: NewIdentity,
-    /// The limits to hold.
     pub limits: RegistryLimits,
 }
 
@@ -56,7 +51,7 @@ impl CreateIdentity {
         self.create(TwinRef::NEW, context)
     }
 
-    /// As `apply`; the lifecycle event shows this twin, which the caller stores.
+    /// Like `apply`; the lifecycle event shows this twin, which the caller stores.
     pub(super) fn create(
         self,
         twin: TwinRef<'_>,

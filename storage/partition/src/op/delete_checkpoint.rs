@@ -1,4 +1,4 @@
-//! Forgets how far a consumer group has read.
+//! Deletes a consumer group's checkpoint.
 
 use crate::context::{Context, Stop};
 use crate::table::CHECKPOINT;

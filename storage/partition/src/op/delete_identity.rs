@@ -13,7 +13,6 @@ use crate::table::IDENTITY;
 /// deleted.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeleteIdentity {
-    /// The identity to delete.
     pub identity: Identity,
     /// The caller's `If-Match` condition.
     pub precondition: Precondition,

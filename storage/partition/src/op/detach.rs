@@ -16,11 +16,8 @@ use crate::table::entry;
 /// Never refused: a session that is not the current one has ended already.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Detach {
-    /// The identity of the session.
     pub identity: Identity,
-    /// Which of its sessions.
     pub epoch: ConnectionEpoch,
-    /// The reason why the session ended.
     pub why: DetachReason,
 }
 
@@ -29,9 +26,8 @@ pub struct Detach {
 pub enum Detached {
     /// The session is over.
     Ended {
-        /// The session that ended.
         session: EndedSession,
-        /// Where its will was stored, if it had one and it was due.
+        /// The sequence number of the will, if one was stored.
         will: Option<SequenceNumber>,
     },
     /// It was not the current session; nothing was changed.

@@ -1,4 +1,4 @@
-//! The modules that every Edge device has: the Edge runtime's own.
+//! The runtime modules that every Edge device has.
 
 use roost_model::identity::{EDGE_AGENT, EDGE_HUB, EDGE_MODULE_OWNER};
 use roost_model::{
@@ -10,13 +10,12 @@ use super::delete_identity::remove;
 use crate::context::{Context, Stop};
 use crate::session::EndedSession;
 
-/// The keys for an Edge device's own modules. Drawn before proposing; used for modules that are not
-/// there yet.
+/// Keys for the Edge runtime modules, generated before proposing. Used only for modules that are created.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct EdgeKeys {
-    /// Of `$edgeAgent`.
+    /// For `$edgeAgent`.
     pub agent: SymmetricKeys,
-    /// Of `$edgeHub`.
+    /// For `$edgeHub`.
     pub hub: SymmetricKeys,
 }
 
@@ -42,7 +41,7 @@ impl EdgeKeys {
     }
 }
 
-/// Removes them from a device that is an Edge device no more.
+/// Removes the runtime modules from a former Edge device.
 pub(super) fn remove_modules(
     device: &IdentityRecord,
     context: &mut Context<'_>,
@@ -61,7 +60,7 @@ pub(super) fn remove_modules(
     Ok(ended)
 }
 
-/// Whether it comes and goes with its device's being an Edge device.
+/// Returns whether `identity` is an Edge runtime module.
 pub(crate) fn is_own_module(identity: &Identity) -> bool {
     let module = identity.module.as_ref().map(ModuleId::as_str);
     module.is_some_and(|name| [EDGE_AGENT, EDGE_HUB].contains(&name))

@@ -14,7 +14,7 @@ use crate::table::{self, IDENTITY, PARTITION};
 /// Identities that one step adds to the index of children.
 const INDEX_STEP: usize = 2048;
 
-/// Answers with the entity tag that it has given to the entries that it wrote.
+/// A change to key-value entries. Its outcome is the entity tag of the written entries.
 ///
 /// The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -25,7 +25,7 @@ pub enum EntryCommand {
     /// Removes the retained messages of these topics that still have these sequence numbers.
     RemoveRetained(Vec<(String, SequenceNumber)>),
     SetRetainedLimits(RetainedLimits),
-    /// Takes more devices into the index of children.
+    /// Adds the next batch of devices to the child index.
     IndexChildren,
 }
 

@@ -1,4 +1,4 @@
-//! The commands of file upload. The log holds names and digests; the bytes are on a majority before a commit is proposed.
+//! File upload commands. The log holds names and digests; the bytes are on a majority before a commit is proposed.
 //!
 //! ```text
 //!  start ─► commit, any number of times ─► finish ─► copied to the object store ─► notification ─► lock ─► settle
@@ -60,7 +60,7 @@ pub enum FileOutcome {
 pub struct NotificationLimits {
     pub ttl: Duration,
     pub max_deliveries: u8,
-    /// In one partition; the oldest goes for a further one.
+    /// Per partition. When full, the oldest is evicted.
     pub max_waiting: u64,
 }
 
@@ -89,7 +89,7 @@ impl FileCommand {
         }
     }
 
-    /// Whether applying it twice gives the same rows and outcome as applying it once.
+    /// Returns whether applying it twice gives the same rows and outcome as applying it once.
     pub fn is_idempotent(&self) -> bool {
         matches!(self, Self::Start(_) | Self::Commit(_) | Self::Finish(_))
     }

@@ -17,13 +17,12 @@ use crate::table;
 pub struct ImportedTwin {
     /// The condition on the entity tag of an existing twin.
     pub precondition: Precondition,
-    /// Reported properties included.
+    /// May include reported properties.
     pub update: TwinUpdate,
-    /// The sizes to hold.
     pub limits: TwinLimits,
 }
 
-/// The twin to be, before anything is changed.
+/// The updated twin, computed but not yet stored.
 pub(super) struct Prepared<'p> {
     twin: Twin,
     /// `$version` of the desired properties before.
@@ -74,7 +73,7 @@ impl Prepared<'_> {
         self.twin.view()
     }
 
-    /// Stores the twin of a new identity, if it is not like any new twin.
+    /// Stores a new identity's twin, unless it equals the default.
     pub(super) fn store_new(
         self,
         record: &IdentityRecord,

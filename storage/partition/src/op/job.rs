@@ -1,7 +1,7 @@
 //! The commands of jobs and configurations.
 //!
-//! None evaluates a condition, on whose meaning two releases would have to agree for ever. The leader does that, and
-//! logs identities.
+//! No command evaluates a condition, since all releases would then have to agree on its semantics. The leader evaluates
+//! conditions and logs the resulting identities.
 
 mod catalog;
 mod deploy;
@@ -44,9 +44,9 @@ pub enum JobOutcome {
     Transfer(Box<TransferJob>),
     Share(Box<JobShare>),
     Changed {
-        /// For each step, whether it was taken as it was meant.
+        /// Whether each step was applied as requested.
         taken: Vec<bool>,
-        /// What devices are to be told.
+        /// Notifications to send to devices.
         desired: Vec<(Identity, DesiredChange)>,
     },
     /// Nothing has changed.

@@ -7,22 +7,19 @@ use super::imported_twin::{ImportedTwin, Prepared, check_tag};
 use super::update_identity::{UpdateIdentity, Updated};
 use crate::context::{Context, Stop};
 
-/// Identity and twin together, or neither. Answers as [`CreateIdentity`] or [`UpdateIdentity`] does,
-/// and fails as they do, and with [`crate::Rejection::TwinChanged`] and
-/// [`crate::Rejection::TwinTooLarge`].
+/// Writes an identity and its twin atomically. Has the outcomes and rejections of [`CreateIdentity`] or
+/// [`UpdateIdentity`], plus [`crate::Rejection::TwinChanged`] and [`crate::Rejection::TwinTooLarge`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct PutIdentity {
-    /// The identity to be. Its authentication is that of a new one.
+    /// The new fields, with the authentication to use if the identity is created.
     pub draft: NewIdentity,
     /// Whether an existing identity takes the draft's authentication; else it keeps its own.
     pub replace_authentication: bool,
-    /// Whether the identity may be created, updated or both.
     pub mode: PutMode,
     /// The condition on an existing identity.
     pub precondition: Precondition,
     /// The twin to import with the identity.
     pub twin: Option<ImportedTwin>,
-    /// The limits to hold.
     pub limits: RegistryLimits,
 }
 
@@ -31,7 +28,7 @@ pub struct PutIdentity {
 pub enum PutMode {
     /// Refused when the identity exists.
     Create,
-    /// Refused when it is not there.
+    /// Refused when the identity does not exist.
     Update,
     CreateOrUpdate,
 }

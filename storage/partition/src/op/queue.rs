@@ -28,7 +28,7 @@ use crate::context::{Context, Stop};
 pub enum QueueCommand {
     /// Puts a message into a queue.
     Enqueue(EnqueueMessage),
-    /// Gives messages to a receiver.
+    /// Locks messages for a receiver.
     Lock(LockMessages),
     /// Settles a locked message.
     Settle(SettleMessage),
@@ -36,34 +36,28 @@ pub enum QueueCommand {
     Sweep(SweepQueues),
     /// Empties a queue.
     Purge(PurgeQueue),
-    /// Forgets dead letters.
+    /// Deletes dead letters.
     DeleteDeadLetters(DeleteDeadLetters),
     /// Puts a dead letter back into its queue.
     Resubmit(ResubmitDeadLetter),
-    /// Gives feedback to a receiver.
+    /// Locks a feedback batch for a receiver.
     LockFeedback(LockFeedback),
-    /// Settles a locked batch of feedback.
+    /// Settles a locked feedback batch.
     SettleFeedback(SettleFeedback),
 }
 
 /// The result of a [`QueueCommand`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum QueueOutcome {
-    /// Of `Enqueue`.
     Enqueued(Enqueued),
-    /// Of `Lock`.
     Locked(Locked),
-    /// Of `Settle`.
     Settled(Fate),
-    /// Of `Sweep`.
     Swept(Swept),
-    /// Of `Purge`.
     Purged(Purged),
-    /// Of `DeleteDeadLetters` and `Resubmit`: how many there were.
+    /// The number of dead letters deleted or resubmitted.
     DeadLetters(u32),
-    /// Of `LockFeedback`: the batch and the token of its lock, if there is one to have.
+    /// The locked batch and its token, if one was available.
     FeedbackLocked(Option<(LockToken, Box<FeedbackBatch>)>),
-    /// Of `SettleFeedback`.
     FeedbackSettled,
 }
 

@@ -6,17 +6,15 @@ use super::update_identity::Updated;
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 
-/// Ends the identity's session if it rests on a key that is no more; a device that uses the other key
-/// goes on undisturbed.
+/// Ends the identity's session if it used a replaced key. A session that used the other key continues.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and [`Rejection::NoKeys`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RegenerateKeys {
     /// The owner of the keys.
     pub identity: Identity,
-    /// The change to make to the keys.
     pub which: WhichKey,
-    /// Drawn before proposing; used as far as they are wanted.
+    /// Generated before proposing. `which` selects those that are used.
     pub fresh: SymmetricKeys,
 }
 
@@ -26,7 +24,7 @@ pub enum WhichKey {
     Primary,
     Secondary,
     Both,
-    /// Neither: the two change places.
+    /// Swaps the primary and secondary keys.
     Swap,
 }
 

@@ -1,4 +1,4 @@
-//! Lets a session rest on a newer credential.
+//! Replaces a session's credential with a newer one.
 
 use roost_model::{
     AuthMethod, ConnectionEpoch, ETag, Generation, Grant, Identity, KeyFingerprint, Timestamp,
@@ -16,28 +16,26 @@ use crate::table::{self, SESSION};
 /// [`Rejection::IdentityChanged`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Renew {
-    /// The identity of the session.
     pub identity: Identity,
-    /// Which of its sessions.
     pub epoch: ConnectionEpoch,
-    /// The generation of the identity that the credential was checked against...
+    /// The identity's generation when the credential was checked.
     pub generation: Generation,
-    /// ...and its version.
+    /// The identity's entity tag when the credential was checked.
     pub identity_etag: ETag,
-    /// How the credential was proved.
+    /// How the credential was authenticated.
     pub auth: AuthMethod,
     /// The source of the authorization.
     pub grant: Grant,
-    /// The key of the identity's own that signed the token, if one did.
+    /// The identity's key that signed the token, if any.
     pub key: Option<KeyFingerprint>,
-    /// When the credential runs out, if it does.
+    /// When the credential expires, if ever.
     pub expires_at: Option<Timestamp>,
 }
 
 /// The result of a renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Renewed {
-    /// It holds.
+    /// The credential was replaced.
     Noted,
     /// It was not the current session; nothing was changed.
     NotCurrent,

@@ -8,7 +8,7 @@ use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 use crate::table;
 
-/// Answers `$version` of the reported properties after the change.
+/// Returns the new `$version` of the reported properties.
 ///
 /// Fails with [`Rejection::Superseded`], [`Rejection::ReportedVersion`] and
 /// [`Rejection::TwinTooLarge`].
@@ -22,7 +22,6 @@ pub struct ReportTwin {
     pub expected: Option<u64>,
     /// The patch of the reported properties.
     pub patch: Patch,
-    /// The sizes to hold.
     pub limits: TwinLimits,
 }
 

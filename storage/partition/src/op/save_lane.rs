@@ -1,4 +1,4 @@
-//! Remembers how far an endpoint has come, and its dead letters; or forgets both.
+//! Stores and deletes a route worker's progress and dead letters.
 
 use roost_model::SequenceNumber;
 use roost_model::routing::{LaneId, SetAside};
@@ -7,7 +7,7 @@ use crate::context::{Context, Stop};
 use crate::table::PARTITION;
 use crate::table::lane::{self, StoredLane};
 
-/// Beside one for each new dead letter, a save deletes this many whose events retention has taken.
+/// Each save deletes up to this many dead letters of trimmed events, plus one for each that it adds.
 const EXPIRED_PER_SAVE: usize = 1000;
 
 /// Never refused. A record that is behind the stored one changes nothing, so that a late one cannot undo a seal.
@@ -22,9 +22,9 @@ pub struct DeleteLane(pub LaneId);
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SaveLaneDeadLetters {
     pub lane: LaneId,
-    /// New ones, and those with a new reason.
+    /// Dead letters to add or update.
     pub added: Vec<SetAside>,
-    /// Those that the endpoint has taken after all.
+    /// Dead letters that have since been delivered.
     pub removed: Vec<SequenceNumber>,
 }
 

@@ -7,7 +7,7 @@ use crate::rejection::Rejection;
 
 /// `deviceScope` and `parentScopes` of a device.
 ///
-/// Whether the named parents exist is for the proposer to look at: they live in other partitions.
+/// The proposer must check that the parents exist, because they are in other partitions.
 ///
 /// Source: IoT Hub developer guide, identity registry; the service SDK's description of the two.
 #[derive(Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub(super) struct Scopes {
 }
 
 impl Scopes {
-    /// Of a leaf device: its parent's scope stands in both.
+    /// Returns a leaf device's scopes: both are its parent's scope.
     pub(super) fn of_leaf(device: &DeviceId, given: Option<String>) -> Result<Self, Rejection> {
         if let Some(parent) = &given {
             check_parent(device, parent)?;
@@ -28,8 +28,7 @@ impl Scopes {
         })
     }
 
-    /// Of an Edge device: a scope of its own, which it keeps, and its parent's. Another hub's is taken
-    /// over with the device.
+    /// Returns an Edge device's scopes. Its own scope never changes, and may be imported from another hub.
     pub(super) fn of_edge(
         device: &DeviceId,
         generation: Generation,
@@ -87,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leafs_parent_stands_in_both_members() {
+    fn a_leafs_parent_scope_is_in_both_fields() {
         let scopes = Scopes::of_leaf(&id("leaf"), Some(PARENT.into())).unwrap();
         assert_eq!(scopes.own.as_deref(), Some(PARENT));
         assert_eq!(scopes.parents, [PARENT]);

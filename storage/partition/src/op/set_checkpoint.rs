@@ -1,4 +1,4 @@
-//! Remembers how far a consumer group has read.
+//! Stores a consumer group's checkpoint.
 
 use roost_model::SequenceNumber;
 use roost_model::limits::MAX_CONSUMER_GROUP_CHARS;
@@ -13,7 +13,7 @@ use crate::table::{self, CHECKPOINT};
 pub struct SetCheckpoint {
     /// The consumer group's name, 1 to [`MAX_CONSUMER_GROUP_CHARS`] characters.
     pub group: String,
-    /// The last event that the group has read. There must be such an event, or have been.
+    /// The last event that the group has read. It must exist or have been trimmed.
     pub sequence: SequenceNumber,
 }
 

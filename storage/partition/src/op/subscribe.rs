@@ -1,25 +1,23 @@
-//! Notes a device's subscriptions.
+//! Records a device's subscriptions.
 
 use roost_model::{Channels, ConnectionEpoch, Identity, identity_key};
 
 use crate::context::{Context, Stop};
 use crate::table::{self, SESSION};
 
-/// Never refused: a session that is not the current one has nothing to subscribe to any more.
+/// Never refused. A no-op unless the session is the current one.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Subscribe {
-    /// The identity of the session.
     pub identity: Identity,
-    /// Which of its sessions.
     pub epoch: ConnectionEpoch,
-    /// All that the session is subscribed to from now on.
+    /// The complete new set of subscriptions.
     pub channels: Channels,
 }
 
 /// The result of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Subscribed {
-    /// It holds.
+    /// The subscriptions were stored.
     Noted,
     /// It was not the current session; nothing was changed.
     NotCurrent,

@@ -1,11 +1,10 @@
-//! Gives up the oldest events.
+//! Deletes the oldest events.
 
 use roost_model::SequenceNumber;
 
 use crate::context::{Context, Stop};
 
-/// Whole batches go: those that end at or before `before`. Never refused; the begin of the stream never
-/// goes back.
+/// Deletes the batches that end at or before `before`. Never refused; the start of the stream never moves back.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct TrimEvents {
     /// The oldest event to keep.

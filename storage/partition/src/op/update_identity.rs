@@ -14,29 +14,28 @@ use crate::desired_change::DesiredChange;
 use crate::rejection::Rejection;
 use crate::session::EndedSession;
 
-/// Disabling a device ends its session and those of its modules; another authentication ends the
-/// identity's own; another parent ends those that the former one has opened.
+/// Disabling a device ends its sessions and its modules'. Changing the authentication ends the identity's own, and
+/// changing the parent ends those opened through the former parent.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`],
 /// [`Rejection::PreconditionFailed`], [`Rejection::NotForModules`], [`Rejection::ReasonTooLong`] and
 /// [`Rejection::InvalidScope`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct UpdateIdentity {
-    /// The identity to update.
     pub identity: Identity,
     /// The caller's `If-Match` condition.
     pub precondition: Precondition,
-    /// Stays enabled for a module.
+    /// Must be enabled for a module; only devices can be disabled.
     pub status: Status,
     /// At most [`roost_model::limits::MAX_STATUS_REASON_CHARS`] characters.
     pub status_reason: Option<String>,
-    /// None leaves it as it is.
+    /// `None` keeps the current authentication.
     pub authentication: Option<Authentication>,
-    /// Makes it an Edge device, with its own modules; none makes it one no more.
+    /// `Some` makes it an Edge device with runtime modules; `None` makes it a leaf device.
     pub edge: Option<Box<EdgeKeys>>,
-    /// Of an Edge device: none, or the one it has. Of a leaf device: its parent's, or none.
+    /// If set, an Edge device's existing scope, or the scope of a leaf device's parent.
     pub device_scope: Option<String>,
-    /// The scope of an Edge device's parent. Not looked at for a leaf device.
+    /// The scope of an Edge device's parent. Ignored for a leaf device.
     pub parent_scopes: Vec<String>,
     /// The manager of a module.
     pub managed_by: Option<String>,
@@ -117,7 +116,7 @@ impl UpdateIdentity {
         })
     }
 
-    /// The scopes to be. An Edge device keeps the one it was given.
+    /// Returns the updated scopes. An Edge device keeps its own.
     fn scopes(&self, before: &IdentityRecord) -> Result<Scopes, Rejection> {
         let given = self.device_scope.clone();
         if self.identity.is_module() {
@@ -141,7 +140,7 @@ impl UpdateIdentity {
     }
 }
 
-/// Whether a gateway above the identity's device has opened its session.
+/// Returns whether a gateway above the identity's device has opened its session.
 fn is_behind_parent(identity: &Identity, context: &Context<'_>) -> bool {
     let sessions = context.sessions.read();
     let grant = sessions

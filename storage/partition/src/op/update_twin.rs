@@ -9,7 +9,7 @@ use crate::error::PartitionError;
 use crate::rejection::Rejection;
 use crate::table;
 
-/// Tags and desired properties together, or neither. Without either it changes nothing.
+/// Updates tags and desired properties atomically. A no-op if both are absent.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`], [`Rejection::TwinChanged`],
 /// [`Rejection::TwinTooLarge`] and [`Rejection::Moving`].
@@ -21,11 +21,8 @@ pub struct UpdateTwin {
     pub precondition: Precondition,
     /// Whether the change event reports a replacement instead of an update.
     pub replace: bool,
-    /// The change of the tags.
     pub tags: Option<SectionChange>,
-    /// The change of the desired properties.
     pub desired: Option<SectionChange>,
-    /// The sizes to hold.
     pub limits: TwinLimits,
 }
 
@@ -96,7 +93,7 @@ impl UpdateTwin {
     }
 }
 
-/// A twin that would become too large is refused; one that can't be read stops the replica.
+/// Maps an oversized twin to a rejection, and a corrupt one to a fatal error.
 pub(super) fn stop(error: TwinUpdateError) -> Stop {
     match error {
         TwinUpdateError::TooLarge(refused) => Rejection::TwinTooLarge(refused.section).into(),

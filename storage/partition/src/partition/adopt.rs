@@ -17,8 +17,8 @@ impl Partition {
     /// moment leaves one or the other. Durable when it returns.
     ///
     /// # Errors
-    /// [`SnapshotError::Incomplete`] before [`Import::finish`], [`SnapshotError::Stale`] when the
-    /// replica has gone further meanwhile, damaged rows, a database error. Nothing has changed then.
+    /// [`SnapshotError::Incomplete`] before [`Import::finish`], [`SnapshotError::Stale`] when the replica has gone
+    /// further meanwhile, corrupt rows, a database error. Nothing has changed then.
     pub fn adopt(&mut self, import: Import) -> Result<(), PartitionError> {
         let staged = import.into_staged()?;
         if staged.applied.position < self.applied.position
@@ -52,7 +52,7 @@ impl Partition {
         self.catalog = loaded.catalog;
         self.stopped = false;
         {
-            // Both at once, for readers that look at both.
+            // Publish under the sessions lock, so that readers see sessions and rows change together.
             let mut sessions = self.shared.sessions.write();
             *sessions = loaded.sessions;
             *self.shared.desired_changes.write() = DesiredChangeBuffer::default();

@@ -1,4 +1,4 @@
-//! Taking in committed entries.
+//! Applies committed entries.
 
 use std::sync::Arc;
 
@@ -37,9 +37,9 @@ impl Partition {
     /// Refusals are outcomes. How entries are grouped into calls has no influence on what is stored.
     ///
     /// # Errors
-    /// An entry that cannot be read, a gap in the log, damaged rows, a database error. The replica
-    /// has stopped then: every further call fails with [`PartitionError::Stopped`], until
-    /// [`Partition::adopt`] or a new [`Partition::open`].
+    /// An entry that cannot be read, a gap in the log, corrupt rows, a database error. The replica has stopped then:
+    /// every further call fails with [`PartitionError::Stopped`], until [`Partition::adopt`] or a new
+    /// [`Partition::open`].
     pub fn apply(
         &mut self,
         mut entries: Vec<(Position, Payload)>,
@@ -119,7 +119,7 @@ impl Partition {
         })
     }
 
-    /// Whether an entry was applied before. A log begins at entry 0 or 1, and has no gaps.
+    /// Returns whether an entry was applied before. A log begins at entry 0 or 1, and has no gaps.
     fn is_applied(
         &self,
         applied: Option<Position>,
@@ -138,7 +138,7 @@ impl Partition {
             return Ok(prepared.answers);
         }
         {
-            // Before readers see the twins: a version that they see is never missing here.
+            // Buffer the changes first, so that any twin version a reader sees is already here.
             let mut desired_changes = self.shared.desired_changes.write();
             prepared
                 .desired_changes

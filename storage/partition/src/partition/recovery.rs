@@ -1,4 +1,4 @@
-//! From rows on disk to a replica in memory.
+//! Loads a replica's in-memory state from disk.
 
 use std::sync::Arc;
 
@@ -71,8 +71,8 @@ pub(super) fn clear_other_copies(
 
 /// Removes a range of keys from a partition's tables, if there is anything in it.
 ///
-/// Whole files go at once, unless `files` says that a view may still need them. The tombstone is written
-/// after that: a file that is dropped may have held the tombstone of rows that another file still holds.
+/// If `files` is set, first drops whole files; pass `false` while a view may need them. The tombstone is written
+/// afterwards, because a dropped file may have held the tombstone for rows in another file.
 pub(super) fn clear(
     store: &StateStore,
     from: &[u8],

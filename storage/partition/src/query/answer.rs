@@ -8,23 +8,23 @@ use super::plan::QueryPlan;
 use crate::error::PartitionError;
 use crate::index::IndexPath;
 
-/// The part of a partition, and of the answer, that is wanted.
+/// The cursor and limits of one slice.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct QuerySlice {
-    /// Look at rows behind this key only.
+    /// Scan only rows after this key.
     pub after: Option<Vec<u8>>,
-    /// Of an ordered answer: give rows behind this place only.
+    /// With `ORDER BY`, return only rows after this sort position.
     pub beyond: Option<SortPlace>,
-    /// The most rows that are wanted; groups are not limited by it.
+    /// The maximum number of rows. Does not limit groups.
     pub limit: u32,
-    /// The slice ends once its rows and their sort places have this many bytes. At least one row is given.
+    /// The byte budget for rows and their sort keys. At least one row is returned.
     pub bytes: u32,
 }
 
-/// The place of a row in an order: no two rows have the same.
+/// A row's unique position in the sort order.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SortPlace {
-    /// By the query's keys, in their order.
+    /// The values of the `ORDER BY` keys.
     pub values: Vec<SortValue>,
     /// The identity's key.
     pub key: Vec<u8>,
@@ -33,34 +33,32 @@ pub struct SortPlace {
 /// The result of a slice.
 #[derive(Debug, Clone, PartialEq)]
 pub struct QueryRun {
-    /// Its part of the answer.
     pub part: QueryPart,
-    /// Behind which key to go on; `None` when the partition's end was reached.
+    /// The key after which to resume; `None` at the end of the partition.
     pub next: Option<Vec<u8>>,
     /// How candidates were found.
     pub plan: QueryPlan,
-    /// Candidates that were looked at.
+    /// The number of candidates examined.
     pub looked_at: u64,
     /// The index that was used.
     pub used: Option<IndexPath>,
-    /// Paths of equalities that no index could be used for, because there is none.
+    /// Paths in equality conditions that have no usable index.
     pub unindexed: Vec<IndexPath>,
 }
 
 /// Rows or groups of a slice.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub enum QueryPart {
-    /// In the order of keys, or in that of the query; `more` when the order goes on behind the last
-    /// one with rows that were looked at but not given.
+    /// In key order or `ORDER BY` order. `more` is set if matching rows were scanned but not returned.
     Rows { rows: Vec<QueryRow>, more: bool },
     /// In no particular order.
     Groups(Vec<GroupRow>),
 }
 
-/// A row of the answer.
+/// A result row.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub struct QueryRow {
-    /// Where it stands in the order; by its key alone if there is none.
+    /// The sort position; only the key without `ORDER BY`.
     pub place: SortPlace,
     /// The row as a JSON object.
     pub json: Vec<u8>,
@@ -71,31 +69,28 @@ pub struct QueryRow {
 pub struct GroupRow {
     /// The values grouped by, as JSON; `None` for an undefined value.
     pub keys: Vec<Option<Vec<u8>>>,
-    /// Where the keys stand in an order.
+    /// The sort values of `keys`.
     pub places: Vec<SortValue>,
     /// The aggregates so far.
     pub aggregates: Vec<Accumulator>,
 }
 
-/// Why a slice has no answer.
+/// Why a slice failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum QueryFailure {
     /// The partition cannot be read.
     #[error(transparent)]
     Partition(#[from] PartitionError),
-    /// The answer has more groups than memory is set aside for.
+    /// The groups exceed their count or size limit.
     #[error("the answer has more than {limit} groups, or they are too large")]
-    TooManyGroups {
-        /// The most there may be.
-        limit: usize,
-    },
+    TooManyGroups { limit: usize },
     /// The columns of one row exceed [`MAX_QUERY_ROW_BYTES`].
     #[error("a row of the answer is larger than {} MiB; select fewer or smaller columns", MAX_QUERY_ROW_BYTES >> 20)]
     RowTooLarge,
 }
 
 impl QueryRow {
-    /// The row's bytes, without its fixed overhead.
+    /// Returns the row's bytes, without its fixed overhead.
     pub(super) fn size(&self) -> usize {
         let values = self.place.values.iter().map(SortValue::heap_size);
         self.json.len() + self.place.key.len() + values.sum::<usize>()
@@ -103,7 +98,7 @@ impl QueryRow {
 }
 
 impl GroupRow {
-    /// Bytes that it takes in memory. It takes no more than that between nodes.
+    /// Returns the size in memory, which is also an upper bound on the encoded size.
     pub fn size(&self) -> usize {
         let keys = self.keys.iter().flatten().map(Vec::len);
         let places = self.places.iter().map(SortValue::heap_size);

@@ -15,7 +15,7 @@ const FIRST_BATCH: usize = 64;
 /// Keys that are read from an index at once, at most.
 const LARGEST_BATCH: usize = 4096;
 
-/// A row that may be in the answer.
+/// A row that may match.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Candidate<'a> {
     /// The identity's key.
@@ -28,7 +28,7 @@ pub(super) struct Candidate<'a> {
 
 type Take<'t> = &'t mut dyn FnMut(Candidate<'_>) -> ControlFlow<()>;
 
-/// Hands over candidates behind a key until `take` has enough.
+/// Calls `take` with each candidate after `after` until it breaks.
 pub(super) fn walk(
     source: &RowSource<'_>,
     plan: &Plan,
@@ -42,7 +42,7 @@ pub(super) fn walk(
             ranges,
             stored_twins,
         } => {
-            // The first key behind another is that key with a zero.
+            // Appending a zero byte yields a key's successor.
             let behind = after
                 .map(|after| [after, &[0]].concat())
                 .unwrap_or_default();
@@ -66,7 +66,7 @@ pub(super) fn walk(
     }
 }
 
-/// A record is a candidate whose key is what follows its kind, and whose `twin` is its own row.
+/// Scans job records. A candidate's `key` is the tail after the kind byte, and its `twin` is the record.
 fn records(
     source: &RowSource<'_>,
     ranges: &[std::ops::Range<Vec<u8>>],
@@ -134,7 +134,7 @@ fn twins(
     })
 }
 
-/// Every identity, with its twin if that is stored: both tables have the same keys in the same order.
+/// Scans identities with their twins by a merge join: both tables have the same key order.
 fn identities(
     source: &RowSource<'_>,
     from: &[u8],
@@ -167,17 +167,16 @@ fn identities(
     })
 }
 
-/// The identities that rows of an index name, each once, in the order of keys.
+/// Scans the distinct identities in the index rows with these prefixes, in key order.
 ///
-/// A condition may name hundreds of values. Their rows are read one value after the other, so that one cursor is open
-/// at a time, and as many of the first keys are kept as are handed over next.
+/// A condition may list hundreds of values, so this opens one cursor at a time and keeps only one batch of keys.
 fn indexed(
     source: &RowSource<'_>,
     prefixes: &[Vec<u8>],
     after: Option<&[u8]>,
     take: Take<'_>,
 ) -> Result<(), QueryFailure> {
-    // Few at first, because the caller may have enough soon, and no fewer than there are values to look for.
+    // Start small, because the caller may stop early, but scale with the number of values.
     let mut size = (prefixes.len() * 2).clamp(FIRST_BATCH, LARGEST_BATCH);
     let mut after = after.map(<[u8]>::to_vec);
     loop {
@@ -201,7 +200,7 @@ fn indexed(
     }
 }
 
-/// The first `size` identities behind a key that rows with one of the prefixes name.
+/// Returns the first `size` identity keys after `after` across all `prefixes`.
 fn first_keys(
     source: &RowSource<'_>,
     prefixes: &[Vec<u8>],

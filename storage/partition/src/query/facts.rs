@@ -13,13 +13,13 @@ use crate::table::{self, IDENTITY, QUEUE};
 pub(super) struct Facts {
     /// The record, completed from an attached session.
     pub(super) record: IdentityRecord,
-    /// Of the device: a module has none of its own.
+    /// The device's status, which its modules inherit.
     pub(super) status: Status,
     pub(super) connected: bool,
 }
 
 impl RowSource<'_> {
-    /// The facts of an identity, if there is one.
+    /// Reads an identity's registry and session fields, if it exists.
     pub(super) fn facts(
         &self,
         key: &[u8],
@@ -46,7 +46,7 @@ impl RowSource<'_> {
         }))
     }
 
-    /// How many messages wait for an identity, those that receivers hold included.
+    /// Returns the identity's queue depth, including locked messages.
     pub(super) fn waiting_messages(&self, key: &[u8]) -> Result<u32, PartitionError> {
         let tail = queue::header_tail(key);
         match self.view.get(QUEUE, &self.prefix.key(&tail))? {

@@ -1,4 +1,4 @@
-//! How the rows that may be in an answer are found.
+//! Query planning.
 
 use std::fmt;
 
@@ -11,19 +11,19 @@ use crate::error::PartitionError;
 use crate::index::{self, Catalog, IndexPath};
 use crate::table;
 
-/// Index rows that are counted to see which index leads to fewer candidates.
+/// Maximum index rows counted to estimate selectivity.
 const SAMPLE: usize = 256;
 
-/// How candidates are found, for people.
+/// A description of the chosen plan, for display.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum QueryPlan {
     /// Every row.
     Scan,
     /// The identities that the condition names.
     Ids,
-    /// Rows that an index gives for a path.
+    /// A lookup in the index of this path.
     Index(String),
-    /// None: counts are kept.
+    /// No scan: the result comes from stored counters.
     Counters,
 }
 
@@ -38,30 +38,30 @@ impl fmt::Display for QueryPlan {
     }
 }
 
-/// A way to the candidates, in the order of keys.
+/// An access path that yields candidates in key order.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) name: QueryPlan,
     pub(super) way: Way,
-    /// The index that it goes by.
+    /// The index used, if any.
     pub(super) index: Option<IndexPath>,
 }
 
 #[derive(Debug)]
 pub(super) enum Way {
-    /// Ascending and apart.
+    /// Sorted, disjoint key ranges.
     Ranges {
         ranges: Vec<KeyRange>,
-        /// Identities whose twin was never changed can't be in the answer.
+        /// Whether to scan only stored twins, because default twins cannot match.
         stored_twins: bool,
     },
     /// Tails of index rows begin with one of these; identity keys follow.
     Index(Vec<Vec<u8>>),
-    /// Tails of the records of jobs, ascending and apart.
+    /// Sorted, disjoint ranges of job record tails.
     Records(Vec<std::ops::Range<Vec<u8>>>),
 }
 
-/// Keys that are looked at.
+/// A range of keys to scan.
 #[derive(Debug)]
 pub(super) struct KeyRange {
     /// Inclusive.
@@ -147,7 +147,7 @@ impl Plan {
         }
     }
 
-    /// Paths whose equalities found no index; none when ids were named.
+    /// Returns the equality paths that have no usable index. Empty for a lookup by id.
     pub(super) fn unindexed(&self, program: &Program, catalog: &Catalog) -> Vec<IndexPath> {
         if self.name == QueryPlan::Ids {
             return Vec::new();
@@ -162,7 +162,7 @@ impl Plan {
     }
 }
 
-/// The keys of the identities that the condition names, if it does.
+/// Returns the keys of the identities that the condition names, if it does.
 fn ids(program: &Program) -> Option<Vec<KeyRange>> {
     let range = |device: &DeviceId| {
         let (first_module, behind) = table::identity::module_range(device);

@@ -10,7 +10,7 @@ use super::answer::QueryFailure;
 use super::row::Row;
 use crate::error::PartitionError;
 
-/// The whole twin or record; `None` when the identity is gone.
+/// Returns the whole twin or record; `None` when the identity is gone.
 pub(super) fn twin(row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
     if row.is_record() {
         return json(&row.json_at(&[])).map(Some);
@@ -28,7 +28,7 @@ pub(super) fn twin(row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
     .map(Some)
 }
 
-/// An object of the columns whose values are defined. Stops at the column that makes it too large.
+/// Returns an object of the columns whose values are defined. Stops at the column that makes it too large.
 pub(super) fn columns(
     row: &Row<'_>,
     program: &Program,
@@ -55,7 +55,7 @@ pub(super) fn columns(
     Ok(out)
 }
 
-/// The value at a path; `None` for an undefined value.
+/// Returns the value at a path; `None` for an undefined value.
 pub(super) fn value(row: &Row<'_>, lookup: &Lookup) -> Result<Option<Vec<u8>>, PartitionError> {
     let whole = match row.value(lookup) {
         Value::Undefined => return Ok(None),
@@ -144,7 +144,7 @@ fn section_json<'a>(row: &Row<'a>, section: TwinSection) -> SectionJson<'a> {
     }
 }
 
-/// Fields of the root; objects and lists are put together here.
+/// Serializes a top-level field, assembling objects and lists.
 fn object<S: Serializer>(
     row: &Row<'_>,
     field: RootField,

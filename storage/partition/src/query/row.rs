@@ -65,7 +65,7 @@ impl<'a> Row<'a> {
         self.module.is_some()
     }
 
-    /// Read when first asked for. Trouble is noted at the scene, and reads as absent.
+    /// Lazily reads the registry and session fields. On error, sets `first_error` and returns `None`.
     pub(super) fn facts(&self) -> Option<&Facts> {
         let read = || match self.source.facts(self.key, self.identity) {
             Ok(facts) => facts,
@@ -77,7 +77,7 @@ impl<'a> Row<'a> {
         self.facts.get_or_init(read).as_ref()
     }
 
-    /// Messages that wait for the identity. Trouble is noted at the scene, and reads as none.
+    /// Returns the queue depth. On error, sets `first_error` and returns 0.
     pub(super) fn waiting_messages(&self) -> u32 {
         match self.source.waiting_messages(self.key) {
             Ok(count) => count,
@@ -88,7 +88,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// The value at a path.
+    /// Returns the value at a path.
     pub(super) fn value(&self, lookup: &Lookup) -> Value<'_> {
         match lookup {
             Lookup::Tags(names) => self.in_section(TwinSection::Tags, names),
@@ -102,12 +102,12 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// Whether it is the record of a job.
+    /// Returns whether it is the record of a job.
     pub(super) fn is_record(&self) -> bool {
         self.source.has_records
     }
 
-    /// The value at a path in a job's record, or in a twin's `configurations`.
+    /// Returns the value at a path in a job's record, or in a twin's `configurations`.
     pub(super) fn json_at(&self, names: &[String]) -> Option<&Json> {
         let all = self.json.get_or_init(|| {
             // Queries look for the status of a deployment in the twin of the Edge agent.
@@ -126,7 +126,7 @@ impl<'a> Row<'a> {
         names.iter().try_fold(all, |outer, name| outer.get(name))
     }
 
-    /// The configurations that matched when the twin was last reconciled. An error is noted at the source.
+    /// Returns the configurations that matched at the last reconciliation. On error, sets `first_error`.
     pub(super) fn configurations(&self) -> Vec<AppliedConfiguration> {
         self.configurations_of(self.key)
     }
@@ -147,7 +147,7 @@ impl<'a> Row<'a> {
             .unwrap_or_default()
     }
 
-    /// Where the value stands in an order.
+    /// Returns the sort key of the value at `lookup`.
     pub(super) fn sort_value(&self, lookup: &Lookup) -> SortValue {
         SortValue::of(&self.value(lookup))
     }
@@ -164,7 +164,7 @@ impl<'a> Row<'a> {
             .map_or(Value::Undefined, Value::from)
     }
 
-    /// The value of a member that the hub adds to a section.
+    /// Returns the value of `$version` or a path in `$metadata`.
     fn system_member(&self, section: TwinSection, first: &str, names: &[String]) -> Value<'_> {
         match (first, names) {
             ("$version", []) => {
@@ -181,7 +181,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// The value at a path in `$metadata`.
+    /// Returns the value at a path in `$metadata`.
     fn metadata_value(&self, section: TwinSection, names: &[String]) -> Option<Value<'_>> {
         let (path, last) = match names.split_last() {
             Some((last, path)) if last.starts_with('$') => (path, last.as_str()),
@@ -196,7 +196,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// `$metadata` of the property at a path in a section.
+    /// Returns `$metadata` of the property at a path in a section.
     pub(super) fn metadata(&self, section: TwinSection, path: &[String]) -> Option<Metadata<'a>> {
         Metadata::of(self.twin.section(section)).at(path.iter().map(String::as_str))
     }

@@ -1,4 +1,4 @@
-//! Where rows of the answer go.
+//! Collectors of matching rows.
 
 mod groups;
 mod ordered;
@@ -15,7 +15,7 @@ use groups::Groups;
 use ordered::Ordered;
 use rows::Rows;
 
-/// One for each kind of answer.
+/// A collector for each kind of result.
 #[derive(Debug)]
 pub(super) enum Sink<'s> {
     Rows(Rows),
@@ -34,7 +34,7 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Takes a row that is in the answer; breaks when there is enough.
+    /// Adds a matching row. Breaks when the slice is full.
     pub(super) fn add_row(
         &mut self,
         program: &Program,
@@ -66,7 +66,7 @@ impl<'s> Sink<'s> {
     }
 }
 
-/// A row as JSON; `None` when its identity is gone.
+/// Returns a row as JSON; `None` when its identity is gone.
 fn render_row(program: &Program, row: &Row<'_>) -> Result<Option<Vec<u8>>, QueryFailure> {
     match &program.output {
         Output::Rows(columns) => render::columns(row, program, columns).map(Some),

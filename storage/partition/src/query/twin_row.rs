@@ -1,4 +1,4 @@
-//! Single twins for a leader that evaluates conditions on them, as jobs and configurations need.
+//! Twin access for evaluating the conditions of jobs and configurations on the leader.
 
 use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
@@ -18,7 +18,7 @@ use crate::table::{self, IDENTITY, TWIN};
 /// Rows that one call of [`Reader::select_targets`] looks at.
 const SELECTION_ROWS: usize = 32_768;
 
-/// An identity with its twin, as they were together at one moment.
+/// A consistent snapshot of an identity and its twin.
 pub struct TwinRow<'a> {
     row: Row<'a>,
     identity: Identity,
@@ -49,13 +49,13 @@ impl TwinRow<'_> {
         self.row.facts().is_some_and(|facts| facts.record.iot_edge)
     }
 
-    /// Whether it is of the condition's source, and meets it.
+    /// Returns whether the identity is in the condition's collection and satisfies it.
     pub fn matches(&self, condition: &Program) -> bool {
         self.row.is_module() == (condition.source == Source::Modules)
             && condition.keeps(&|slot| self.row.value(condition.lookup(*slot)))
     }
 
-    /// The configurations that matched when it was last reconciled.
+    /// Returns the configurations that matched when it was last reconciled.
     pub fn configurations(&self) -> Vec<AppliedConfiguration> {
         self.row.configurations()
     }
@@ -67,19 +67,19 @@ impl std::fmt::Debug for TwinRow<'_> {
     }
 }
 
-/// All of these block on the disk, and fail on a database error or a damaged row.
+/// All of these block on the disk, and fail on a database error or a corrupt row.
 impl Reader {
-    /// The next identities after a cursor that meet a condition, found as a query finds them.
+    /// Returns the next identities after a cursor that meet a condition, found as a query finds them.
     pub fn select_targets(
         &self,
         condition: &Program,
         after: &[u8],
-        most: u32,
+        max_rows: u32,
     ) -> Result<TargetPage, PartitionError> {
         let slice = QuerySlice {
             after: (!after.is_empty()).then(|| after.to_vec()),
             beyond: None,
-            limit: most,
+            limit: max_rows,
             bytes: u32::MAX,
         };
         let looked_at = Cell::new(0);
@@ -94,7 +94,7 @@ impl Reader {
         Ok((targets.collect::<Result<_, _>>()?, run.next))
     }
 
-    /// What `look` makes of each identity's twin; it is given `None` for one that does not exist.
+    /// Maps each identity's index and twin through `look`, passing `None` if it does not exist.
     pub fn map_twins<T>(
         &self,
         identities: &[Identity],
@@ -123,11 +123,12 @@ impl Reader {
         })
     }
 
-    /// What `look` finds in the next `most` twins after a cursor, and the next cursor; none at the end.
+    /// Filter-maps up to `max_rows` twins after a cursor through `look`. Also returns the next cursor, or `None` at the
+    /// end.
     pub fn scan_twins<T>(
         &self,
         after: &[u8],
-        most: usize,
+        max_rows: usize,
         look: impl Fn(&TwinRow<'_>) -> Option<T>,
     ) -> Result<(Vec<T>, Option<Vec<u8>>), PartitionError> {
         let ranges = vec![KeyRange {
@@ -154,7 +155,7 @@ impl Reader {
                 seen += 1;
                 cursor = row.map(|row| {
                     found.extend(look(&row));
-                    (seen >= most).then(|| candidate.key.to_vec())
+                    (seen >= max_rows).then(|| candidate.key.to_vec())
                 });
                 match cursor {
                     Ok(None) => ControlFlow::Continue(()),

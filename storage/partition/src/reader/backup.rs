@@ -13,19 +13,19 @@ use crate::read_view::ReadView;
 use crate::table::{EVENT, OF_A_BACKUP, event};
 
 impl Reader {
-    /// Everything but events and indexes, as it is now.
+    /// Exports the current state, except events and indexes.
     ///
     /// # Errors
-    /// A database error, damaged rows.
+    /// Fails on a database error or corrupt rows.
     pub fn backup_rows(&self) -> Result<Export, PartitionError> {
         self.read(|rows, _| Export::new(rows, self.id, &self.shared, &OF_A_BACKUP))
     }
 
-    /// A page of about `bytes` with the first batches of `range`, which begins with one, and where the next page begins. None
-    /// when retention has left no more of them. Reads past the cache.
+    /// Reads about `bytes` of batches from `range`, which must start at a batch boundary, bypassing the cache. Returns
+    /// the page and the next page's start, or `None` if retention has deleted the rest.
     ///
     /// # Errors
-    /// A database error, damaged rows; missing ones, as when the replica has moved away meanwhile.
+    /// A database error, corrupt rows; missing ones, as when the replica has moved away meanwhile.
     pub fn backup_events(
         &self,
         range: Range<SequenceNumber>,

@@ -8,10 +8,10 @@ use crate::table::checkpoint::Checkpoint;
 use crate::table::{self, CHECKPOINT};
 
 impl Reader {
-    /// A consumer group's checkpoint, if it has set one.
+    /// Returns a consumer group's checkpoint, if it has set one.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn checkpoint(&self, group: &str) -> Result<Option<Checkpoint>, PartitionError> {
         self.read(|rows, _| {
             rows.get(CHECKPOINT, group.as_bytes())?
@@ -20,10 +20,10 @@ impl Reader {
         })
     }
 
-    /// All checkpoints, by consumer group.
+    /// Returns all checkpoints, by consumer group.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn checkpoints(&self) -> Result<BTreeMap<String, Checkpoint>, PartitionError> {
         self.read(|rows, _| {
             rows.scan_from(CHECKPOINT, &[])

@@ -1,4 +1,4 @@
-//! Key-value entries. All of these block on the disk, and fail on a database error or a damaged row.
+//! Key-value entries. All of these block on the disk, and fail on a database error or a corrupt row.
 
 use bincode::Decode;
 use roost_model::history::{Connection, ConnectionEnd};
@@ -12,7 +12,7 @@ use crate::history;
 use crate::table::PARTITION;
 use crate::table::entry::{self, ChildIndex};
 
-/// A list ends with the entry that takes it past this many bytes.
+/// A page ends with the entry that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
 
 impl Reader {
@@ -21,12 +21,12 @@ impl Reader {
         row.map(|row| entry::decode(key.clone(), &row)).transpose()
     }
 
-    /// The first entries after a key that begin with `prefix`. Only an empty list means that there are no more.
+    /// Returns a page of entries with `prefix`, starting after `after`. Only an empty page marks the end.
     pub fn entries(
         &self,
         prefix: &Key,
         after: Option<&[u8]>,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<Entry>, PartitionError> {
         let next =
             after.map(|after| entry::tail(&Key::new(prefix.keyspace, [after, &[0]].concat())));
@@ -36,7 +36,7 @@ impl Reader {
         );
         self.read(|rows, _| {
             let (mut found, mut bytes) = (Vec::new(), 0);
-            for row in rows.scan(PARTITION, (&from).min(&to), &to).take(most) {
+            for row in rows.scan(PARTITION, (&from).min(&to), &to).take(limit) {
                 let (tail, value) = row?;
                 found.push(entry::decode(
                     Key::new(prefix.keyspace, entry::key_bytes(&tail)),
@@ -51,7 +51,7 @@ impl Reader {
         })
     }
 
-    /// The number of entries that begin with `prefix`. It reads them all.
+    /// Returns the number of entries that begin with `prefix`. It reads them all.
     pub fn count_entries(&self, prefix: &Key) -> Result<u64, PartitionError> {
         let (from, to) = (entry::tail(prefix), entry::end_of_prefix(prefix));
         self.read(|rows, _| {
@@ -65,17 +65,17 @@ impl Reader {
         self.own_entry(&entry::key_of_device(Keyspace::Login, device))
     }
 
-    /// None while the defaults apply.
+    /// Returns the retained-message limits, or `None` if the defaults apply.
     pub fn retained_limits(&self) -> Result<Option<RetainedLimits>, PartitionError> {
         self.own_entry(&entry::retained_limits_key())
     }
 
-    /// Whether [`Keyspace::Child`] has all devices.
+    /// Returns whether [`Keyspace::Child`] has all devices.
     pub fn has_child_index(&self) -> Result<bool, PartitionError> {
         Ok(self.own_entry(&entry::child_index_key())? == Some(ChildIndex::Complete))
     }
 
-    /// An identity's last connections, the newest first; none if there is no such identity.
+    /// Returns an identity's last connections, the newest first; `None` if there is no such identity.
     pub fn connections(
         &self,
         identity: &Identity,
@@ -90,7 +90,7 @@ impl Reader {
             &record,
             session.map(|session| session.epoch),
         );
-        // A restore ends the sessions of clients without a word in the history, and so does deleting their modules.
+        // Restores and module deletions end client sessions without updating the history.
         for connection in connections.iter_mut().filter(|one| one.end.is_none()) {
             let client = connection
                 .client

@@ -12,21 +12,20 @@ use crate::table::mark::Mark;
 pub struct EventBounds {
     /// The oldest event that is kept; `next` when there is none.
     pub begin: SequenceNumber,
-    /// Where the next event goes.
+    /// The sequence number of the next event.
     pub next: SequenceNumber,
-    /// When the newest event ever stored was taken; never, if there was none.
+    /// The enqueue time of the newest event ever stored, or `Timestamp::NEVER`.
     pub last_enqueued_at: Timestamp,
 }
 
 impl EventBounds {
-    /// No event is kept.
     pub fn is_empty(&self) -> bool {
         self.begin == self.next
     }
 }
 
 impl Reader {
-    /// Does not touch the disk.
+    /// Returns the stream's bounds, without disk I/O.
     pub fn bounds(&self) -> EventBounds {
         let row = self.row();
         EventBounds {
@@ -36,24 +35,22 @@ impl Reader {
         }
     }
 
-    /// Bytes of the records that are kept, give or take those between two marks.
+    /// Returns the size of the retained records, accurate to one interval between marks.
     pub fn event_bytes(&self) -> u64 {
         let row = self.row();
         row.appended_bytes - row.trimmed_bytes
     }
 
-    /// Whether trimmed events take up enough disk space for the next flush to compact them.
+    /// Returns whether trimmed events take up enough disk space for the next flush to compact them.
     pub fn needs_compaction(&self) -> bool {
         self.shared.needs_compaction(&self.row())
     }
 
-    /// The events from `from` on, or from the oldest that is kept. The first batch is cut so that it
-    /// begins there, the last one so that there are at most `max_events`. Ends behind the batch that
-    /// reaches `max_bytes` of records. Nothing when there are no events, or none is asked for. Numbers that a
-    /// [fork](crate::fork) has skipped are stepped over.
+    /// Returns up to `max_events` events, starting at `from` or the oldest retained one, and splitting batches as
+    /// needed. Stops after the batch that reaches `max_bytes`. Skips gaps left by a [fork](crate::fork).
     ///
     /// # Errors
-    /// A database error, damaged or missing rows.
+    /// Fails on a database error or on corrupt or missing rows.
     pub fn events(
         &self,
         from: SequenceNumber,
@@ -91,16 +88,16 @@ impl Reader {
         })
     }
 
-    /// The first event that was enqueued at or after a time; the end of the stream if there is none.
+    /// Returns the first event that was enqueued at or after a time; the end of the stream if there is none.
     ///
     /// # Errors
-    /// A database error, damaged or missing rows.
+    /// Fails on a database error or on corrupt or missing rows.
     pub fn sequence_at_or_after(&self, time: Timestamp) -> Result<SequenceNumber, PartitionError> {
         self.read(|rows, row| {
             if row.last_enqueued_at < time {
                 return Ok(row.next);
             }
-            // Enqueued times never go back, so halving finds the place.
+            // Enqueue times are monotonic, so use binary search.
             let (mut low, mut high) = (row.begin, row.next);
             while low < high {
                 let middle = SequenceNumber(low.get() + (high.get() - low.get()) / 2);
@@ -115,10 +112,10 @@ impl Reader {
         })
     }
 
-    /// When the oldest event that is kept was taken.
+    /// Returns the enqueue time of the oldest retained event.
     ///
     /// # Errors
-    /// A database error, damaged or missing rows.
+    /// Fails on a database error or on corrupt or missing rows.
     pub fn oldest_enqueued_at(&self) -> Result<Option<Timestamp>, PartitionError> {
         self.read(|rows, row| {
             if row.begin == row.next {
@@ -132,8 +129,8 @@ impl Reader {
         })
     }
 
-    /// The first sequence number from which the retained records have at most `max_bytes`, to the precision
-    /// of marks; the start of the stream if all of them fit.
+    /// Returns the first sequence number from which the retained records have at most `max_bytes`, to the precision of
+    /// marks; the start of the stream if all of them fit.
     pub(crate) fn sequence_within(&self, max_bytes: u64) -> Result<SequenceNumber, PartitionError> {
         self.read(|rows, row| {
             if row.appended_bytes - row.trimmed_bytes <= max_bytes {
@@ -152,8 +149,8 @@ impl Reader {
     }
 }
 
-/// The part of a batch that begins at `from` and has at most `max` events. A batch that begins later is
-/// cut at its end only.
+/// Returns the part of a batch that begins at `from` and has at most `max` events. A batch that begins later is cut at
+/// its end only.
 fn slice_batch(
     batch: StoredBatch,
     from: SequenceNumber,

@@ -9,14 +9,14 @@ use super::Reader;
 use crate::error::PartitionError;
 use crate::table::{FEEDBACK, feedback};
 
-/// Batches that are looked at for one that is free.
-const LOOKED_AT: usize = 1024;
+/// Maximum batches scanned in one search.
+const MAX_SCANNED: usize = 1024;
 
 impl Reader {
-    /// Whether a receiver would get a batch of feedback now.
+    /// Returns whether a receiver would get a feedback batch now.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn has_feedback(&self, at: Timestamp, wait: Duration) -> Result<bool, PartitionError> {
         self.read(|rows, row| {
             let waiting = row.feedback_next - row.feedback_begin;
@@ -32,7 +32,7 @@ impl Reader {
                 }
             }
             let (from, to) = feedback::batches();
-            for batch in rows.scan(FEEDBACK, &from, &to).take(LOOKED_AT) {
+            for batch in rows.scan(FEEDBACK, &from, &to).take(MAX_SCANNED) {
                 if feedback::decode_batch(&batch?.1)?.is_available(at) {
                     return Ok(true);
                 }
@@ -41,10 +41,10 @@ impl Reader {
         })
     }
 
-    /// Whether feedback has waited longer than it may.
+    /// Returns whether any unlocked feedback has expired.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn has_expired_feedback(
         &self,
         at: Timestamp,
@@ -60,7 +60,7 @@ impl Reader {
                 }
             }
             let (from, to) = feedback::batches();
-            for batch in rows.scan(FEEDBACK, &from, &to).take(LOOKED_AT) {
+            for batch in rows.scan(FEEDBACK, &from, &to).take(MAX_SCANNED) {
                 let batch = feedback::decode_batch(&batch?.1)?;
                 let is_held = batch.lock.is_some_and(|lock| lock.is_valid(at));
                 if batch.expires_at <= at && !is_held {

@@ -10,16 +10,16 @@ use crate::table::PARTITION;
 use crate::table::file::{self, Counters, Kind, NOTIFICATION_WINDOW};
 use crate::table::rows::Rows;
 
-/// Two numbers that tell a replica whether the rows of files have changed in a way that concerns its disk.
+/// Change counters that tell a replica when to fetch or delete file content.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FileMarks {
     /// The entity tag of the newest commit.
     pub last_etag: ETag,
-    /// Grows whenever bytes may have become garbage.
+    /// Incremented whenever file content may have become unreferenced.
     pub releases: u64,
 }
 
-/// All of these fail on a database error or a damaged row.
+/// All of these fail on a database error or a corrupt row.
 impl Reader {
     pub fn file_totals(&self) -> Result<FileTotals, PartitionError> {
         self.read(|rows, _| Ok(counters(rows)?.totals))
@@ -41,7 +41,7 @@ impl Reader {
         self.read(|rows, _| get(rows, &file::name_tail(name)))
     }
 
-    /// The file that has this upload's bytes on the nodes.
+    /// Returns the file committed by `upload`, if its content is stored on the nodes.
     pub fn local_file(&self, upload: UploadId) -> Result<Option<StoredFile>, PartitionError> {
         self.read(|rows, _| {
             let name: Option<FileName> = get(rows, &Kind::Local.tail(upload.as_bytes()))?;
@@ -49,12 +49,12 @@ impl Reader {
         })
     }
 
-    /// The first files after `after` whose names begin with `prefix`, in the order of their bytes.
+    /// Returns the first files after `after` whose names begin with `prefix`, in the order of their bytes.
     pub fn files(
         &self,
         prefix: &str,
         after: Option<&FileName>,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<StoredFile>, PartitionError> {
         let first = Kind::File.tail(prefix.as_bytes());
         // No byte of UTF-8 is 0xff.
@@ -62,41 +62,41 @@ impl Reader {
         let next = after.map(|name| [&file::name_tail(name)[..], &[0]].concat());
         let from = next.unwrap_or_default().max(first).min(to.clone());
         self.read(|rows, _| {
-            let found = rows.scan(PARTITION, &from, &to).take(most);
+            let found = rows.scan(PARTITION, &from, &to).take(limit);
             found.map(|row| file::decode(&row?.1)).collect()
         })
     }
 
-    /// The files that were committed next after the one with this tag.
-    pub fn files_after(&self, etag: ETag, most: usize) -> Result<Vec<StoredFile>, PartitionError> {
-        self.read(|rows, _| indexed(rows, Kind::Commit, etag, most))
+    /// Returns the files that were committed next after the one with this tag.
+    pub fn files_after(&self, etag: ETag, limit: usize) -> Result<Vec<StoredFile>, PartitionError> {
+        self.read(|rows, _| indexed(rows, Kind::Commit, etag, limit))
     }
 
-    /// As [`Reader::files_after`], of the files that an object store would get.
+    /// Like [`Reader::files_after`], but only files that await copying to an object store.
     pub fn uncopied_files_after(
         &self,
         etag: ETag,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<StoredFile>, PartitionError> {
-        self.read(|rows, _| indexed(rows, Kind::Uncopied, etag, most))
+        self.read(|rows, _| indexed(rows, Kind::Uncopied, etag, limit))
     }
 
-    /// The first uploads that have expired from `from` to `at`.
+    /// Returns the first uploads that have expired from `from` to `at`.
     pub fn expired_uploads(
         &self,
         from: Timestamp,
         at: Timestamp,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<UploadId>, PartitionError> {
         let to = file::past_ids(&Kind::Expiry.numbered(at.0));
         let from = Kind::Expiry.numbered(from.min(at).0);
         self.read(|rows, _| {
-            let found = rows.scan(PARTITION, &from, &to).take(most);
+            let found = rows.scan(PARTITION, &from, &to).take(limit);
             found.map(|row| file::id_of(&row?.0)).collect()
         })
     }
 
-    /// Whether one of the notifications that are next in turn meets a condition.
+    /// Returns whether a notification near the head of the queue satisfies `is_wanted`.
     pub fn has_file_notification(
         &self,
         is_wanted: impl Fn(&FileNotification) -> bool,
@@ -123,12 +123,12 @@ fn get<T: Decode<()>>(rows: &Rows, tail: &[u8]) -> Result<Option<T>, PartitionEr
     value.as_deref().map(file::decode).transpose()
 }
 
-/// Passes over a file that is replaced between the two reads; its new tag comes later.
+/// Reads files through an index. Skips a file replaced between the two reads; it reappears under its new tag.
 fn indexed(
     rows: &Rows,
     index: Kind,
     after: ETag,
-    most: usize,
+    limit: usize,
 ) -> Result<Vec<StoredFile>, PartitionError> {
     let mut files = Vec::new();
     let from = index.numbered(after.0.saturating_add(1));
@@ -137,7 +137,7 @@ fn indexed(
         let etag = ETag(file::number_of(&tail)?);
         let found: Option<StoredFile> = get(rows, &file::name_tail(&file::decode(&name)?))?;
         files.extend(found.filter(|file| file.etag == etag));
-        if files.len() >= most {
+        if files.len() >= limit {
             break;
         }
     }

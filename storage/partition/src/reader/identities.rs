@@ -7,26 +7,25 @@ use crate::error::PartitionError;
 use crate::session::SessionState;
 use crate::table::{self, IDENTITY, SESSION};
 
-/// How many devices there are, in this partition.
+/// Identity counts of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Statistics {
     /// Devices; modules are not counted.
     pub total: u64,
-    /// Of those, enabled ones.
+    /// Enabled devices.
     pub enabled: u64,
-    /// Of those, disabled ones.
+    /// Disabled devices.
     pub disabled: u64,
-    /// Modules.
     pub modules: u64,
     /// Devices with an attached session.
     pub connected: u64,
 }
 
 impl Reader {
-    /// An identity's record. While a session is attached, its times and its model are part of it.
+    /// Returns an identity's record, with the timestamps and model of any attached session.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn identity(&self, identity: &Identity) -> Result<Option<IdentityRecord>, PartitionError> {
         let key = identity_key(identity);
         let record = self.read(|rows, _| {
@@ -37,11 +36,11 @@ impl Reader {
         Ok(record.map(|record| self.with_session(record, &key)))
     }
 
-    /// The reason why an id is refused for a new identity; `None` for an existing one. Leaders check this
+    /// Returns the reason why an id is refused for a new identity; `None` for an existing one. Leaders check this
     /// before they propose. `apply` does not, so that all releases apply an entry alike.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn refuses_new_id(&self, identity: &Identity) -> Result<Option<NoNewId>, PartitionError> {
         let Err(refused) = identity.check_new() else {
             return Ok(None);
@@ -49,13 +48,13 @@ impl Reader {
         Ok(self.identity(identity)?.is_none().then_some(refused))
     }
 
-    /// An identity's record and its session, if one is attached, as they were together at one moment.
+    /// Returns a consistent snapshot of an identity's record and session.
     ///
-    /// The sessions in memory are ahead of the rows while entries are applied: with [`Reader::session`]
-    /// alone, an identity could be seen whose session is over, and whose record does not know of it yet.
+    /// During apply, in-memory sessions are ahead of the rows, so [`Reader::session`] could show that a session has
+    /// ended before the record does.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn identity_with_session(
         &self,
         identity: &Identity,
@@ -82,10 +81,10 @@ impl Reader {
         Ok(Some((record, session)))
     }
 
-    /// The modules of a device, in the order of their ids.
+    /// Returns the modules of a device, in the order of their ids.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn modules(&self, device: &DeviceId) -> Result<Vec<IdentityRecord>, PartitionError> {
         let (from, to) = table::identity::module_range(device);
         let rows = self.read(|rows, _| {
@@ -97,10 +96,10 @@ impl Reader {
             .collect()
     }
 
-    /// Up to `limit` identities behind `after`, in the order of devices and their modules.
+    /// Returns up to `limit` identities after `after`, each device followed by its modules.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn identities(
         &self,
         after: Option<&Identity>,
@@ -117,10 +116,10 @@ impl Reader {
             .collect()
     }
 
-    /// Up to `limit` devices behind `after`, in the order of their ids, without their modules.
+    /// Returns up to `limit` devices after `after` in id order, without modules.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn devices(
         &self,
         after: Option<&DeviceId>,
@@ -139,7 +138,7 @@ impl Reader {
             .collect()
     }
 
-    /// Counts that are kept, not counted.
+    /// Returns the stored counters, without scanning.
     pub fn statistics(&self) -> Statistics {
         let row = self.row();
         Statistics {
@@ -159,7 +158,7 @@ impl Reader {
         record
     }
 
-    /// How far a session has got since its row was written.
+    /// Returns the newer in-memory state of `stored`, if it is still the current session.
     fn progressed(&self, key: &[u8], stored: SessionState) -> SessionState {
         let sessions = self.shared.sessions.read();
         let current = sessions

@@ -9,14 +9,13 @@ use crate::op::is_own_module;
 use crate::table::TWIN;
 
 impl Reader {
-    /// Leaves out of commands that are about to be proposed what exported twins would not change, so that importing an
-    /// export again gives the same twins. The modules that an Edge device has by itself are there before their own lines
-    /// are, with the twins of new modules.
+    /// Strips unchanged sections of exported twins from `commands` before proposing, so that reimporting an export is
+    /// idempotent. Edge runtime modules already exist, with default twins, when their own lines are applied.
     ///
-    /// A twin that is changed between this and the commands keeps that change, as if it had come behind them.
+    /// A twin write between this check and the apply is preserved, as if it were ordered after the import.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn leave_out_unchanged(&self, commands: &mut [Command]) -> Result<(), PartitionError> {
         for at in 0..commands.len() {
             let (earlier, rest) = commands.split_at_mut(at);
@@ -40,10 +39,10 @@ impl Reader {
         Ok(())
     }
 
-    /// The size of the stored twin that a command would rewrite or delete.
+    /// Returns the size of the stored twin that a command would rewrite or delete.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn twin_bytes_touched(&self, command: &Command) -> Result<usize, PartitionError> {
         let identity = match command {
             Command::PutIdentity(put) if put.twin.is_some() => &put.draft.identity,
@@ -56,7 +55,7 @@ impl Reader {
     }
 }
 
-/// Whether the identity may have another twin after a command than before.
+/// Returns whether `command` may change the identity's twin.
 fn may_change(command: &Command, identity: &Identity) -> bool {
     match command {
         Command::PutIdentity(put) => {

@@ -13,10 +13,10 @@ use crate::error::PartitionError;
 use crate::table::job::{self, Kind};
 use crate::table::{self, PARTITION};
 
-/// Targets, and the cursor after the last row that was read; none at the end.
+/// Targets, and the cursor after the last row that was read; `None` at the end.
 pub type TargetPage = (Vec<Identity>, Option<Vec<u8>>);
 
-/// All of these fail on a database error or a damaged row.
+/// All of these fail on a database error or a corrupt row.
 impl Reader {
     /// Opens a feed of the identities whose twin or record changes, and of those that connect or subscribe if asked.
     pub fn follow_changes(&self, with_sessions: bool) -> ChangeFeed {
@@ -31,31 +31,31 @@ impl Reader {
         self.job_row(&Kind::Spec.of(id))
     }
 
-    /// The jobs that have not ended.
+    /// Returns the jobs that have not ended.
     pub fn active_jobs(&self) -> Result<Vec<Job>, PartitionError> {
         self.indexed_rows(Kind::Active.all(), Kind::Job, usize::MAX)
     }
 
-    /// The newest jobs whose numbers are below `before`.
-    pub fn jobs_before(&self, before: u64, most: usize) -> Result<Vec<Job>, PartitionError> {
+    /// Returns the newest jobs whose numbers are below `before`.
+    pub fn jobs_before(&self, before: u64, limit: usize) -> Result<Vec<Job>, PartitionError> {
         let from = [&Kind::Newest.numbered(!before)[..], &[0]].concat();
-        self.indexed_rows(from..Kind::Newest.all().end, Kind::Job, most)
+        self.indexed_rows(from..Kind::Newest.all().end, Kind::Job, limit)
     }
 
-    /// The first jobs that have ended before a time.
+    /// Returns the first jobs that have ended before a time.
     pub fn jobs_ended_before(
         &self,
         time: Timestamp,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<Job>, PartitionError> {
         self.indexed_rows(
             Kind::Ended.all().start..Kind::Ended.numbered(time.0),
             Kind::Job,
-            most,
+            limit,
         )
     }
 
-    /// All import and export jobs.
+    /// Returns all import and export jobs.
     pub fn transfer_jobs(&self) -> Result<Vec<TransferJob>, PartitionError> {
         self.job_rows(&Kind::Transfer.all(), usize::MAX, |_, value| {
             job::decode(value)
@@ -70,7 +70,7 @@ impl Reader {
         self.job_row(&Kind::ShareSpec.of(id))
     }
 
-    /// The shares for which this partition has work left.
+    /// Returns the shares for which this partition has work left.
     pub fn open_job_shares(&self) -> Result<Vec<JobShare>, PartitionError> {
         self.indexed_rows(Kind::OpenShare.all(), Kind::Share, usize::MAX)
     }
@@ -83,7 +83,7 @@ impl Reader {
         self.job_row(&job::record_tail(id, &identity_key(identity)))
     }
 
-    /// The job and the target that a link names.
+    /// Returns the job and the target that a link names.
     pub fn link_target(
         &self,
         number: u64,
@@ -92,50 +92,51 @@ impl Reader {
         self.job_row(&job::link_tail(number, generation))
     }
 
-    /// A job's pending targets after a cursor, in the order in which they start. An empty cursor is the beginning.
+    /// Returns a job's pending targets after a cursor, in the order in which they start. An empty cursor is the
+    /// beginning.
     pub fn pending_targets(
         &self,
         id: &JobId,
         after: &[u8],
-        most: usize,
+        limit: usize,
     ) -> Result<TargetPage, PartitionError> {
         self.target_page(
             Kind::Pending.targets_of(id.as_str()),
             after,
-            most,
+            limit,
             |tail, _| job::indexed_target(id, tail).map(Some),
         )
     }
 
-    /// As [`Reader::pending_targets`], of the running targets whose [due](TargetState::due) time lies in a range.
+    /// Like [`Reader::pending_targets`], of the running targets whose [due](TargetState::due) time lies in a range.
     pub fn running_targets(
         &self,
         id: &JobId,
         due: std::ops::RangeInclusive<Timestamp>,
         after: &[u8],
-        most: usize,
+        limit: usize,
     ) -> Result<TargetPage, PartitionError> {
         let all = Kind::Running.targets_of(id.as_str());
         let at =
             |time: &Timestamp, rest: &[u8]| [&all.start[..], &time.0.to_be_bytes(), rest].concat();
         // No byte of an id is 0xff.
         let range = at(due.start(), &[])..at(due.end(), &[u8::MAX]);
-        self.target_page(range, after, most, |tail, _| {
+        self.target_page(range, after, limit, |tail, _| {
             job::indexed_target(id, tail).map(Some)
         })
     }
 
-    /// The failed targets among a job's next `most` records.
+    /// Returns the failed targets among a job's next `limit` records.
     pub fn failed_targets(
         &self,
         id: &JobId,
         after: &[u8],
-        most: usize,
+        limit: usize,
     ) -> Result<TargetPage, PartitionError> {
         self.target_page(
             Kind::Record.targets_of(id.as_str()),
             after,
-            most,
+            limit,
             |tail, value| {
                 let has_failed = job::decode::<TargetRecord>(value)?.state == TargetState::Failed;
                 let key = job::split_record_key(&tail[2..])?.1;
@@ -146,7 +147,7 @@ impl Reader {
         )
     }
 
-    /// By the configurations' instances.
+    /// Returns the counts of each configuration instance.
     pub fn configuration_counts(&self) -> Result<Vec<(u64, ConfigurationCounts)>, PartitionError> {
         self.job_rows(&Kind::Counts.all(), usize::MAX, |tail, value| {
             let instance = tail.last_chunk().copied().map_or(0, u64::from_be_bytes);
@@ -154,7 +155,7 @@ impl Reader {
         })
     }
 
-    /// The revision of the hub's settings that twins were last reconciled with.
+    /// Returns the revision of the hub's settings that twins were last reconciled with.
     pub fn reconciled_revision(&self) -> Result<u64, PartitionError> {
         Ok(self.job_row(&Kind::Revision.tail(&[]))?.unwrap_or(0))
     }
@@ -163,7 +164,7 @@ impl Reader {
         &self,
         range: Range<Vec<u8>>,
         after: &[u8],
-        most: usize,
+        limit: usize,
         target: impl Fn(&[u8], &[u8]) -> Result<Option<Identity>, PartitionError>,
     ) -> Result<TargetPage, PartitionError> {
         // Not `clamp`, which panics: a range of times ends before its start when the clock has been set back.
@@ -171,12 +172,12 @@ impl Reader {
             .concat()
             .max(range.start)
             .min(range.end.clone());
-        let rows = self.job_rows(&(from..range.end), most, |tail, value| {
+        let rows = self.job_rows(&(from..range.end), limit, |tail, value| {
             Ok((tail.to_vec(), target(tail, value)?))
         })?;
         let cursor = rows
             .last()
-            .filter(|_| rows.len() >= most)
+            .filter(|_| rows.len() >= limit)
             .map(|(tail, _)| tail.clone());
         Ok((
             rows.into_iter().filter_map(|(_, target)| target).collect(),
@@ -184,14 +185,14 @@ impl Reader {
         ))
     }
 
-    /// The rows of a kind for the ids that an index lists.
+    /// Returns the rows of a kind for the ids that an index lists.
     fn indexed_rows<T: Decode<()>>(
         &self,
         index: Range<Vec<u8>>,
         kind: Kind,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<T>, PartitionError> {
-        let ids: Vec<JobId> = self.job_rows(&index, most, |_, value| job::decode(value))?;
+        let ids: Vec<JobId> = self.job_rows(&index, limit, |_, value| job::decode(value))?;
         ids.iter()
             .filter_map(|id| self.job_row(&kind.of(id)).transpose())
             .collect()
@@ -200,11 +201,11 @@ impl Reader {
     fn job_rows<T>(
         &self,
         range: &Range<Vec<u8>>,
-        most: usize,
+        limit: usize,
         read: impl Fn(&[u8], &[u8]) -> Result<T, PartitionError>,
     ) -> Result<Vec<T>, PartitionError> {
         self.read(|rows, _| {
-            let found = rows.scan(PARTITION, &range.start, &range.end).take(most);
+            let found = rows.scan(PARTITION, &range.start, &range.end).take(limit);
             found
                 .map(|row| row.and_then(|(tail, value)| read(&tail, &value)))
                 .collect()

@@ -1,4 +1,4 @@
-//! How far the endpoints of routes have come.
+//! The progress of route workers.
 
 use std::ops::Range;
 
@@ -11,29 +11,29 @@ use crate::table::PARTITION;
 use crate::table::lane::{self, StoredLane};
 
 impl Reader {
-    /// All lanes, by id.
+    /// Returns the state of every route worker, ordered by id.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn lanes(&self) -> Result<Vec<StoredLane>, PartitionError> {
         self.read(|rows, _| StoredLane::all(rows))
     }
 
-    /// A lane's first dead letters in a range, among those whose events are still kept.
+    /// Returns a route worker's first dead letters in `range`, skipping those whose events were trimmed.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn lane_dead_letters(
         &self,
         id: LaneId,
         range: Range<SequenceNumber>,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<SetAside>, PartitionError> {
         self.read(|rows, row| {
             let from = range.start.max(row.begin);
             let [from, to] =
                 [from, range.end.max(from)].map(|sequence| lane::dead_letter_tail(id, sequence));
-            let found = rows.scan(PARTITION, &from, &to).take(most);
+            let found = rows.scan(PARTITION, &from, &to).take(limit);
             found.map(|row| lane::decode_dead_letter(&row?.1)).collect()
         })
     }

@@ -13,11 +13,9 @@ use crate::table::{QUEUE, QUEUE_EXPIRY, queue_expiry};
 /// A queued message, read without locking it.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct WaitingMessage {
-    /// Its number.
     pub sequence: u64,
-    /// How it stands.
+    /// The delivery state.
     pub message: QueuedMessage,
-    /// The message's content.
     pub content: Event,
 }
 
@@ -26,9 +24,8 @@ pub struct WaitingMessage {
 pub struct DeadLetterView {
     /// The number of its message.
     pub sequence: u64,
-    /// Why and when it was given up.
+    /// Why and when it was dead-lettered.
     pub letter: DeadLetter,
-    /// The message's content.
     pub content: Event,
 }
 
@@ -37,31 +34,29 @@ pub struct DeadLetterView {
 pub struct QueueStatistics {
     /// Messages in queues.
     pub queued: u64,
-    /// Dead letters.
     pub dead_letters: u64,
-    /// Records of feedback that are in no batch yet.
+    /// Feedback records that are in no batch yet.
     pub feedback: u64,
 }
 
 impl Reader {
-    /// How many messages wait for an identity, those that it holds included.
+    /// Returns the identity's queue depth, including locked messages.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn queue_depth(&self, identity: &Identity) -> Result<u32, PartitionError> {
         Ok(self.queue_header(identity)?.depth)
     }
 
-    /// The first messages of a queue, behind the one with the number `after`. Ends after `most`
-    /// messages, or the one that reaches `max_bytes` of content.
+    /// Returns up to `limit` messages after `after`, stopping once their content reaches `max_bytes`.
     ///
     /// # Errors
-    /// A database error, damaged or missing rows.
+    /// Fails on a database error or on corrupt or missing rows.
     pub fn queue(
         &self,
         identity: &Identity,
         after: Option<u64>,
-        most: usize,
+        limit: usize,
         max_bytes: usize,
     ) -> Result<Vec<WaitingMessage>, PartitionError> {
         let key = identity_key(identity);
@@ -72,7 +67,7 @@ impl Reader {
         let (from, to) = queue::messages_from(&key, first);
         self.read(|rows, _| {
             let (mut messages, mut bytes) = (Vec::new(), 0);
-            for row in rows.scan(QUEUE, &from, &to).take(most) {
+            for row in rows.scan(QUEUE, &from, &to).take(limit) {
                 let (tail, value) = row?;
                 let sequence = queue::sequence_of(&tail)?;
                 // It may have left the queue since the scan began.
@@ -93,16 +88,15 @@ impl Reader {
         })
     }
 
-    /// The first dead letters of an identity, behind the one with the number `after`. Ends after
-    /// `most` of them, or the one that reaches `max_bytes` of content.
+    /// Returns up to `limit` dead letters after `after`, stopping once their content reaches `max_bytes`.
     ///
     /// # Errors
-    /// A database error, damaged or missing rows.
+    /// Fails on a database error or on corrupt or missing rows.
     pub fn dead_letters(
         &self,
         identity: &Identity,
         after: Option<u64>,
-        most: usize,
+        limit: usize,
         max_bytes: usize,
     ) -> Result<Vec<DeadLetterView>, PartitionError> {
         let key = identity_key(identity);
@@ -113,7 +107,7 @@ impl Reader {
         let (from, to) = queue::dead_letters_from(&key, first);
         self.read(|rows, _| {
             let (mut letters, mut bytes) = (Vec::new(), 0);
-            for row in rows.scan(QUEUE, &from, &to).take(most) {
+            for row in rows.scan(QUEUE, &from, &to).take(limit) {
                 let (tail, value) = row?;
                 let sequence = queue::sequence_of(&tail)?;
                 if let Some(content) = content(rows, &key, sequence)? {
@@ -133,10 +127,10 @@ impl Reader {
         })
     }
 
-    /// A message's content; `None` when the message is gone.
+    /// Returns a message's content; `None` when the message is gone.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn message_content(
         &self,
         identity: &Identity,
@@ -146,17 +140,16 @@ impl Reader {
         self.read(|rows, _| content(rows, &key, sequence))
     }
 
-    /// The messages that a session holds at a moment, in the order in which they came; looks at the
-    /// first `most` messages of the queue.
+    /// Returns the messages locked by `session` at `at`, among the first `limit` in the queue.
     ///
     /// # Errors
-    /// A database error, a damaged row.
+    /// Fails on a database error or a corrupt row.
     pub fn held_by(
         &self,
         identity: &Identity,
         session: ConnectionEpoch,
         at: Timestamp,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<(u64, QueuedMessage)>, PartitionError> {
         let header = self.queue_header(identity)?;
         if header.depth == 0 {
@@ -165,7 +158,7 @@ impl Reader {
         let (from, to) = queue::messages_from(&identity_key(identity), header.first);
         self.read(|rows, _| {
             let mut held = Vec::new();
-            for row in rows.scan(QUEUE, &from, &to).take(most) {
+            for row in rows.scan(QUEUE, &from, &to).take(limit) {
                 let (tail, value) = row?;
                 let message = queue::decode_message(&value)?;
                 let is_held = message
@@ -179,10 +172,10 @@ impl Reader {
         })
     }
 
-    /// Whether a message expired at or after `from`, and at or before `at`.
+    /// Returns whether a message expired at or after `from`, and at or before `at`.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn has_expired(&self, from: Timestamp, at: Timestamp) -> Result<bool, PartitionError> {
         let (from, to) = (queue_expiry::from(from), queue_expiry::after(at));
         self.read(|rows, _| {
@@ -191,7 +184,7 @@ impl Reader {
         })
     }
 
-    /// Counts that are kept, not counted.
+    /// Returns the stored counters, without scanning.
     pub fn queue_statistics(&self) -> QueueStatistics {
         let row = self.row();
         QueueStatistics {

@@ -13,7 +13,7 @@ use crate::table::{self, IDENTITY, TWIN};
 #[derive(Debug)]
 pub struct RegistryView {
     view: ReadView,
-    /// Where it goes on; none when it is over.
+    /// The next tail to read; `None` at the end.
     from: Option<Vec<u8>>,
     _guard: ExportGuard,
 }
@@ -23,15 +23,15 @@ pub struct RegistryView {
 pub struct RegistryRow {
     /// A `roost_model::IdentityRecord` in its versioned encoding.
     pub record: Bytes,
-    /// The bytes of its twin; none of one that was never changed.
+    /// The encoded twin; `None` if it was never written.
     pub twin: Option<Bytes>,
 }
 
 impl Reader {
-    /// A view of all identities behind `after`, in the order of devices and their modules.
+    /// Opens a view of all identities after `after`, each device followed by its modules.
     ///
     /// # Errors
-    /// A database error, damaged rows.
+    /// Fails on a database error or corrupt rows.
     pub fn registry_view(&self, after: Option<&Identity>) -> Result<RegistryView, PartitionError> {
         let guard = self.shared.export_guard();
         let view = self.read(|rows, _| ReadView::new(rows.store.view(), rows.prefix, self.id))?;
@@ -44,10 +44,10 @@ impl Reader {
 }
 
 impl RegistryView {
-    /// The next rows, about `bytes` bytes of identities and twins; none when it is over. Reads the disk.
+    /// Reads about `bytes` of identities and twins from disk. Returns an empty page at the end.
     ///
     /// # Errors
-    /// A database error.
+    /// Fails on a database error.
     pub fn next_page(&mut self, bytes: usize) -> Result<Vec<RegistryRow>, PartitionError> {
         let Some(from) = self.from.take() else {
             return Ok(Vec::new());

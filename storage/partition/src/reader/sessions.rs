@@ -10,7 +10,7 @@ use crate::session::{EndedSession, SessionState};
 use crate::table;
 
 impl Reader {
-    /// The identity's session, if one is attached. Does not touch the disk.
+    /// Returns the identity's session, if one is attached. Does not touch the disk.
     pub fn session(&self, identity: &Identity) -> Option<SessionState> {
         self.shared
             .sessions
@@ -19,18 +19,18 @@ impl Reader {
             .cloned()
     }
 
-    /// All attached sessions, in the order of identities. Does not touch the disk.
+    /// Returns all attached sessions, in the order of identities. Does not touch the disk.
     ///
     /// # Errors
-    /// A damaged key.
+    /// A corrupt key.
     pub fn sessions(&self) -> Result<Vec<(Identity, SessionState)>, PartitionError> {
         self.sessions_where(|_| true)
     }
 
-    /// The sessions whose connections a node holds, or held. Does not touch the disk.
+    /// Returns the sessions whose connections a node holds, or held. Does not touch the disk.
     ///
     /// # Errors
-    /// A damaged key.
+    /// A corrupt key.
     pub fn sessions_of(
         &self,
         node: NodeId,
@@ -38,7 +38,7 @@ impl Reader {
         self.sessions_where(|state| state.node == node)
     }
 
-    /// The epoch of the identity's session, if one is attached. Does not touch the disk.
+    /// Returns the epoch of the identity's session, if one is attached. Does not touch the disk.
     pub fn session_epoch(&self, identity: &Identity) -> Option<ConnectionEpoch> {
         let sessions = self.shared.sessions.read();
         sessions
@@ -46,12 +46,12 @@ impl Reader {
             .map(|state| state.epoch)
     }
 
-    /// The epoch of the newest session that was attached.
+    /// Returns the epoch of the newest session that was attached.
     pub fn last_epoch(&self) -> ConnectionEpoch {
         self.row().last_epoch
     }
 
-    /// The nodes that hold sessions. Does not touch the disk.
+    /// Returns the nodes that hold sessions. Does not touch the disk.
     pub fn session_nodes(&self) -> BTreeSet<NodeId> {
         let mut nodes = BTreeSet::new();
         nodes.extend(
@@ -64,10 +64,10 @@ impl Reader {
         nodes
     }
 
-    /// As [`Reader::sessions_where`], with only what names a session, the oldest first. It is far cheaper for many.
+    /// Like [`Reader::sessions_where`], but returns only identifying fields, oldest first. Much cheaper in bulk.
     ///
     /// # Errors
-    /// A damaged key.
+    /// A corrupt key.
     pub fn session_names_where(
         &self,
         mut wanted: impl FnMut(&SessionState) -> bool,
@@ -83,11 +83,10 @@ impl Reader {
         Ok(found)
     }
 
-    /// The sessions that a test says yes to; it runs under the lock of the table, so it must be quick.
-    /// Does not touch the disk.
+    /// Returns the sessions that satisfy `wanted`, which runs under the sessions lock and must be fast. No disk I/O.
     ///
     /// # Errors
-    /// A damaged key.
+    /// A corrupt key.
     pub fn sessions_where(
         &self,
         wanted: impl Fn(&SessionState) -> bool,

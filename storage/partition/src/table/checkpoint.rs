@@ -9,7 +9,6 @@ const VERSION: u8 = 1;
 /// How far a consumer group has read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Checkpoint {
-    /// As the group set it.
     pub sequence: SequenceNumber,
     /// When the checkpoint was set.
     pub updated_at: Timestamp,

@@ -35,7 +35,7 @@ const CHILD_INDEX: &[u8] = b"child index";
 /// How far the index of children is built. Without this entry there is no index.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum ChildIndex {
-    /// The first identity key that has not been looked at.
+    /// The first identity key not yet indexed.
     Building(Vec<u8>),
     Complete,
 }
@@ -68,12 +68,12 @@ pub(crate) fn tail(key: &Key) -> Vec<u8> {
     [&[TAG, key.keyspace as u8], &key.bytes[..]].concat()
 }
 
-/// The key's own bytes in a tail.
+/// Returns the key's own bytes in a tail.
 pub(crate) fn key_bytes(tail: &[u8]) -> &[u8] {
     tail.get(2..).unwrap_or_default()
 }
 
-/// The first tail after all that begin with this key.
+/// Returns the exclusive upper bound of the tails that start with `prefix`.
 pub(crate) fn end_of_prefix(prefix: &Key) -> Vec<u8> {
     let mut end = tail(prefix);
     while let Some(last) = end.pop() {
@@ -94,7 +94,7 @@ pub(crate) fn decode(key: Key, row: &[u8]) -> Result<Entry, PartitionError> {
     Ok(Entry { key, etag, value })
 }
 
-/// The row of a value in one of the state machine's own keyspaces.
+/// Returns the row of a value in one of the state machine's own keyspaces.
 pub(crate) fn encode_own(value: &impl Encode) -> Vec<u8> {
     encode(ETag::default(), &codec::encode(VERSION, value))
 }

@@ -24,19 +24,19 @@ pub(crate) fn is_gap(batch: &StoredBatch) -> bool {
     batch.records.is_empty()
 }
 
-/// Reads a row, and checks that it stands where its header says.
+/// Decodes a row and checks that its key matches its header.
 pub(crate) fn decode(tail: &[u8], value: Bytes) -> Result<StoredBatch, PartitionError> {
     let batch = StoredBatch::decode(value).map_err(|error| PartitionError::row("event", error))?;
     if self::tail(batch.header.base_sequence) != tail {
         return Err(PartitionError::row(
             "event",
-            "a batch stands at a wrong place",
+            "a batch's key does not match its header",
         ));
     }
     Ok(batch)
 }
 
-/// The batches whose first event is in `from..to`, ascending.
+/// Returns the batches whose first event is in `from..to`, ascending.
 pub(crate) fn scan(
     rows: &Rows,
     from: SequenceNumber,
@@ -48,7 +48,7 @@ pub(crate) fn scan(
     })
 }
 
-/// The batch that holds an event; `begin` is the oldest event that is kept.
+/// Returns the batch that holds an event; `begin` is the oldest event that is kept.
 pub(crate) fn batch_of(
     rows: &Rows,
     begin: SequenceNumber,

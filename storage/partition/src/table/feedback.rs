@@ -1,5 +1,4 @@
-//! Rows of feedback: `0, number u64 BE` for a record that waits, `1, number u64 BE` for a batch that
-//! was put together for a receiver.
+//! Feedback rows: `0, number u64 BE` for a pending record, and `1, number u64 BE` for a batch.
 
 use roost_model::{FeedbackBatch, FeedbackRecord, codec};
 
@@ -17,12 +16,12 @@ pub(crate) fn batch_tail(number: u64) -> [u8; 9] {
     numbered(BATCH, number)
 }
 
-/// The tails of all batches.
+/// Returns the tails of all batches.
 pub(crate) fn batches() -> ([u8; 1], [u8; 1]) {
     ([BATCH], [BATCH + 1])
 }
 
-/// The number at the end of a tail.
+/// Returns the number at the end of a tail.
 pub(crate) fn number_of(tail: &[u8]) -> Result<u64, PartitionError> {
     tail.last_chunk()
         .map(|bytes| u64::from_be_bytes(*bytes))

@@ -24,7 +24,7 @@ use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
 pub(crate) const TAG: u8 = 5;
-/// Only so many of a partition's oldest notifications are locked or dropped at a time.
+/// Locking and expiry scan only this many of a partition's oldest notifications.
 pub(crate) const NOTIFICATION_WINDOW: usize = 1024;
 
 /// The second byte of a tail.
@@ -41,13 +41,13 @@ pub(crate) enum Kind {
     Notification = 8,
 }
 
-/// The partition's sums and next numbers.
+/// The partition's file totals and counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Counters {
     pub(crate) totals: FileTotals,
-    /// That of the newest commit.
+    /// The entity tag of the newest commit.
     pub(crate) last_etag: ETag,
-    /// Grows whenever bytes on the disks may have lost their last row.
+    /// Incremented whenever file content may have become unreferenced.
     pub(crate) releases: u64,
     /// No notification has a lower number. Scans begin here, past the tombstones.
     pub(crate) first_notification: u64,
@@ -63,7 +63,7 @@ impl Kind {
         self.tail(&number.to_be_bytes())
     }
 
-    /// The first tail past all rows of this kind.
+    /// Returns the first tail past all rows of this kind.
     pub(crate) fn end(self) -> [u8; 2] {
         [TAG, self as u8 + 1]
     }
@@ -73,7 +73,7 @@ pub(crate) fn name_tail(name: &FileName) -> Vec<u8> {
     Kind::File.tail(name.as_str().as_bytes())
 }
 
-/// The beginning of the tails of a device's unfinished uploads.
+/// Returns the beginning of the tails of a device's unfinished uploads.
 pub(crate) fn device_tail(uploader: &Uploader) -> Vec<u8> {
     let generation = uploader.generation.get().to_be_bytes();
     Kind::OfDevice.tail(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
@@ -83,18 +83,18 @@ pub(crate) fn expiry_tail(at: Timestamp, upload: UploadId) -> Vec<u8> {
     Kind::Expiry.tail(&[&at.0.to_be_bytes()[..], upload.as_bytes()].concat())
 }
 
-/// The first tail past all that begin with `tail` and end with an upload's id.
+/// Returns the first tail past all that begin with `tail` and end with an upload's id.
 pub(crate) fn past_ids(tail: &[u8]) -> Vec<u8> {
     [tail, &[u8::MAX; 17]].concat()
 }
 
-/// The upload's id at the end of a tail.
+/// Returns the upload's id at the end of a tail.
 pub(crate) fn id_of(tail: &[u8]) -> Result<UploadId, PartitionError> {
     let id = tail.last_chunk().copied().map(UploadId::from_bytes);
     id.ok_or_else(|| PartitionError::row("partition", "a key without an upload"))
 }
 
-/// The number at the end of a tail.
+/// Returns the number at the end of a tail.
 pub(crate) fn number_of(tail: &[u8]) -> Result<u64, PartitionError> {
     let number = tail.last_chunk().copied().map(u64::from_be_bytes);
     number.ok_or_else(|| PartitionError::row("partition", "a key without a number"))
@@ -110,7 +110,7 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
         .map_err(|error| PartitionError::row("partition", error))
 }
 
-/// The file, if this is the row of one.
+/// Returns the file, if this is the row of one.
 pub(crate) fn file_in(tail: &[u8], value: &[u8]) -> Result<Option<StoredFile>, PartitionError> {
     let is_file = tail.starts_with(&Kind::File.tail(&[]));
     is_file.then(|| decode(value)).transpose()

@@ -19,7 +19,7 @@ pub(crate) fn device_key(device: &DeviceId) -> &[u8] {
     device.as_str().as_bytes()
 }
 
-/// The tails between which a device's modules lie.
+/// Returns the tails between which a device's modules lie.
 pub(crate) fn module_range(device: &DeviceId) -> (Vec<u8>, Vec<u8>) {
     let bound = |last| {
         let mut bound = device_key(device).to_vec();
@@ -29,24 +29,24 @@ pub(crate) fn module_range(device: &DeviceId) -> (Vec<u8>, Vec<u8>) {
     (bound(SEPARATOR), bound(SEPARATOR + 1))
 }
 
-/// The first tail behind an identity's.
+/// Returns the smallest tail greater than the identity's.
 pub(crate) fn after(identity: &Identity) -> Vec<u8> {
     let mut key = identity_key(identity);
     key.push(0);
     key
 }
 
-/// The first tail behind a device's and its modules'.
+/// Returns the smallest tail greater than those of the device and its modules.
 pub(crate) fn after_device(device: &DeviceId) -> Vec<u8> {
     module_range(device).1
 }
 
-/// Whether a tail is that of a device, not of a module.
+/// Returns whether a tail is that of a device, not of a module.
 pub(crate) fn is_device(tail: &[u8]) -> bool {
     !tail.contains(&SEPARATOR)
 }
 
-/// The ids in a tail, as they lie there.
+/// Splits a tail into unvalidated device and module ids.
 pub(crate) fn split_key(tail: &[u8]) -> Result<(&str, Option<&str>), PartitionError> {
     let text = std::str::from_utf8(tail).map_err(|error| PartitionError::row("identity", error))?;
     Ok(match text.split_once(char::from(SEPARATOR)) {
@@ -55,13 +55,13 @@ pub(crate) fn split_key(tail: &[u8]) -> Result<(&str, Option<&str>), PartitionEr
     })
 }
 
-/// The device's own tail in that of one of its modules.
+/// Returns the device id prefix of a tail.
 pub(crate) fn device_part(tail: &[u8]) -> &[u8] {
     let end = tail.iter().position(|byte| *byte == SEPARATOR);
     &tail[..end.unwrap_or(tail.len())]
 }
 
-/// The identity that a tail names.
+/// Returns the identity that a tail names.
 pub(crate) fn parse_key(tail: &[u8]) -> Result<Identity, PartitionError> {
     let damaged = |_| PartitionError::row("identity", "a key is not an identity");
     match split_key(tail)? {
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_devices_modules_lie_right_behind_it_and_before_the_next_device() {
+    fn a_devices_modules_lie_right_after_it_and_before_the_next_device() {
         let device: DeviceId = "dev".parse().unwrap();
         let (from, to) = module_range(&device);
         let key = |text: &str| identity_key(&text.parse().unwrap());

@@ -72,12 +72,12 @@ impl Kind {
         self.tail(&number.to_be_bytes())
     }
 
-    /// The tails of all rows of this kind.
+    /// Returns the tails of all rows of this kind.
     pub(crate) fn all(self) -> Range<Vec<u8>> {
         self.tail(&[])..vec![TAG, self as u8 + 1]
     }
 
-    /// The tails of one job's rows for its targets.
+    /// Returns the tails of one job's rows for its targets.
     pub(crate) fn targets_of(self, id: &str) -> Range<Vec<u8>> {
         let bound = |last| self.tail(&[id.as_bytes(), &[last]].concat());
         bound(0)..bound(1)
@@ -88,12 +88,12 @@ pub(crate) fn record_tail(id: &JobId, key: &[u8]) -> Vec<u8> {
     [&Kind::Record.targets_of(id.as_str()).start, key].concat()
 }
 
-/// The tail under which an unfinished target is found.
+/// Returns the tail of a target's pending or running index row, or `None` if it has ended.
 pub(crate) fn index_tail(id: &JobId, key: &[u8], state: TargetState) -> Option<Vec<u8>> {
     let (kind, order) = match state {
         TargetState::Pending => {
             let hash = crc32c::crc32c_append(crc32c::crc32c(id.as_str().as_bytes()), key);
-            // A CRC is linear, so ids that differ alike would stay neighbours in every job.
+            // Mix the hash: a CRC is linear, so similar ids would otherwise be neighbours in every job.
             (
                 Kind::Pending,
                 u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15),
@@ -111,7 +111,7 @@ pub(crate) fn index_tail(id: &JobId, key: &[u8], state: TargetState) -> Option<V
     )
 }
 
-/// The target in a tail that [`index_tail`] has made.
+/// Returns the target in a tail that [`index_tail`] has made.
 pub(crate) fn indexed_target(id: &JobId, tail: &[u8]) -> Result<Identity, PartitionError> {
     identity::parse_key(
         tail.get(2 + id.as_str().len() + 1 + 8..)
@@ -119,7 +119,7 @@ pub(crate) fn indexed_target(id: &JobId, tail: &[u8]) -> Result<Identity, Partit
     )
 }
 
-/// The job and the identity's key in what follows the kind of a record.
+/// Splits a record's tail, without its tag and kind, into the job id and identity key.
 pub(crate) fn split_record_key(rest: &[u8]) -> Result<(JobId, &[u8]), PartitionError> {
     let mut parts = rest.splitn(2, |byte| *byte == 0);
     let id = parts

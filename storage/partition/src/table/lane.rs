@@ -1,4 +1,4 @@
-//! Rows of lanes: how far each endpoint of the hub's routes has come in this partition, and its dead letters.
+//! Rows of route workers: each endpoint's progress and dead letters in this partition.
 
 use roost_model::routing::{LaneId, LaneRecord, SetAside};
 use roost_model::{ETag, SequenceNumber, codec};
@@ -11,11 +11,11 @@ const VERSION: u8 = 1;
 pub(crate) const TAG: u8 = 3;
 pub(crate) const DEAD_LETTER_TAG: u8 = 4;
 
-/// A lane as it was last saved.
+/// The saved state of a route worker.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct StoredLane {
     pub id: LaneId,
-    /// The version of the routing that it went by. A leader that knows only an older one must not go on from here.
+    /// The routing version in use when saved. A leader with an older one must not resume from here.
     pub routing: ETag,
     pub record: LaneRecord,
 }

@@ -1,5 +1,4 @@
-//! Marks: how many bytes of records were stored before certain events. They let retention by size
-//! find its place without reading the events.
+//! Marks: cumulative byte counts at points in the stream, so that size-based retention need not read events.
 
 use roost_model::{SequenceNumber, codec};
 
@@ -10,7 +9,7 @@ use crate::error::PartitionError;
 const VERSION: u8 = 1;
 const TAG: u8 = 2;
 
-/// `bytes` of records were ever stored before the event at `sequence`, which begins a batch.
+/// The total `bytes` ever stored before `sequence`, which starts a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) sequence: SequenceNumber,
@@ -41,7 +40,7 @@ impl Mark {
         })
     }
 
-    /// The newest mark at or before an event.
+    /// Returns the newest mark at or before an event.
     pub(crate) fn at_or_before(
         rows: &Rows,
         sequence: SequenceNumber,
@@ -52,7 +51,7 @@ impl Mark {
             .transpose()
     }
 
-    /// All marks, oldest first.
+    /// Returns all marks, oldest first.
     pub(crate) fn all(rows: &Rows) -> impl Iterator<Item = Result<Self, PartitionError>> {
         let (from, to) = (tail(SequenceNumber::FIRST), tail(SequenceNumber(u64::MAX)));
         rows.scan(PARTITION, &from, &to).map(|row| {

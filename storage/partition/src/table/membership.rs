@@ -9,7 +9,6 @@ use crate::error::PartitionError;
 use crate::position::Position;
 
 const VERSION: u8 = 1;
-/// The row's tail.
 pub(crate) const TAIL: [u8; 1] = [1];
 
 /// The entry that brought the membership, and its bytes.

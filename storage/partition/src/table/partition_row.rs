@@ -1,4 +1,4 @@
-//! The partition's own row: where it stands, and its counters.
+//! The row with the partition's applied position and counters.
 
 use roost_model::{
     ConnectionEpoch, ETag, Generation, PartitionId, SequenceNumber, Timestamp, codec,
@@ -10,10 +10,9 @@ use crate::error::PartitionError;
 use crate::position::Position;
 
 const VERSION: u8 = 1;
-/// The row's tail.
 pub(crate) const TAIL: [u8; 1] = [0];
 
-/// Written with every batch, so that the data and the position that it stands for never part.
+/// Written in every batch, so that the applied position is always consistent with the data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub(crate) struct PartitionRow {
     pub(crate) partition: PartitionId,
@@ -21,16 +20,16 @@ pub(crate) struct PartitionRow {
     pub(crate) position: Option<Position>,
     /// The oldest event that is kept; begins a batch.
     pub(crate) begin: SequenceNumber,
-    /// Where the next event goes.
+    /// The sequence number of the next event.
     pub(crate) next: SequenceNumber,
     /// Enqueued times never go back.
     pub(crate) last_enqueued_at: Timestamp,
-    /// Bytes of records ever stored, and those of them that were given up, the latter by whole marks.
+    /// Total bytes ever appended. `trimmed_bytes` is the total trimmed, rounded down to a mark.
     pub(crate) appended_bytes: u64,
     pub(crate) trimmed_bytes: u64,
-    /// Sessions' rows hold what was stored before this event...
+    /// Session rows reflect all events before this one.
     pub(crate) sessions_written_at: SequenceNumber,
-    /// ...when `appended_bytes` was this.
+    /// The value of `appended_bytes` at `sessions_written_at`.
     pub(crate) sessions_written_bytes: u64,
     pub(crate) last_epoch: ConnectionEpoch,
     pub(crate) last_generation: Generation,
@@ -40,17 +39,17 @@ pub(crate) struct PartitionRow {
     pub(crate) modules: u64,
     /// The last number given to a cloud-to-device message.
     pub(crate) last_message: u64,
-    /// Cloud-to-device messages that wait, and those that were given up and are kept.
+    /// The number of queued cloud-to-device messages.
     pub(crate) queued: u64,
     pub(crate) dead_letters: u64,
-    /// Records of feedback from this number on wait...
+    /// The number of the oldest pending feedback record.
     pub(crate) feedback_begin: u64,
-    /// ...up to this one, which the next record gets.
+    /// The number to assign to the next feedback record.
     pub(crate) feedback_next: u64,
 }
 
 impl PartitionRow {
-    /// Of a partition to which nothing was applied.
+    /// Returns the row of an empty partition.
     pub(crate) fn new(partition: PartitionId) -> Self {
         Self {
             partition,
@@ -91,7 +90,7 @@ impl PartitionRow {
         Ok(row)
     }
 
-    /// The stored row, or that of a new partition.
+    /// Returns the stored row, or that of a new partition.
     pub(crate) fn read(rows: &Rows, partition: PartitionId) -> Result<Self, PartitionError> {
         match rows.get(PARTITION, &TAIL)? {
             None => Ok(Self::new(partition)),
@@ -99,27 +98,26 @@ impl PartitionRow {
         }
     }
 
-    /// The next epoch: above every earlier one of this partition.
+    /// Allocates an epoch greater than all earlier ones in this partition.
     pub(crate) fn next_epoch(&mut self) -> ConnectionEpoch {
         self.last_epoch = ConnectionEpoch(self.last_epoch.get() + 1);
         self.last_epoch
     }
 
-    /// The next generation: above every earlier one, and near the clock, so that it differs from
-    /// those of a hub that was lost and made again.
+    /// Allocates an increasing generation. Derived from the clock, so that a recreated hub does not reuse any.
     pub(crate) fn next_generation(&mut self, at: Timestamp) -> Generation {
         let next = at.as_millis().max(self.last_generation.get() + 1);
         self.last_generation = Generation(next);
         self.last_generation
     }
 
-    /// The next number of a cloud-to-device message, above every earlier one.
+    /// Allocates the next cloud-to-device sequence number.
     pub(crate) fn next_message(&mut self) -> u64 {
         self.last_message += 1;
         self.last_message
     }
 
-    /// The next entity tag, different from every other tag of this partition.
+    /// Allocates an entity tag that is unique in this partition.
     pub(crate) fn next_etag(&mut self) -> ETag {
         self.last_etag = self.last_etag.next();
         self.last_etag

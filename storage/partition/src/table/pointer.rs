@@ -8,7 +8,7 @@ use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
 
-/// The current copy; 0 when none was ever adopted.
+/// Returns the current copy; 0 when none was ever adopted.
 pub(crate) fn read(store: &StateStore, group: GroupId) -> Result<u32, PartitionError> {
     match store.get(PARTITION, &group.0.to_be_bytes())? {
         None => Ok(0),

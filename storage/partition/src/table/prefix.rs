@@ -18,12 +18,12 @@ impl Prefix {
         }
     }
 
-    /// The first key of this copy.
+    /// Returns the first key of this copy.
     pub(crate) fn start(&self) -> [u8; Self::LEN] {
         self.bytes
     }
 
-    /// The first key past this copy.
+    /// Returns the first key past this copy.
     pub(crate) fn end(&self) -> [u8; Self::LEN] {
         u64::from_be_bytes(self.bytes)
             .saturating_add(1)
@@ -37,14 +37,14 @@ impl Prefix {
         key
     }
 
-    /// A key of this copy without its prefix.
+    /// Returns a key of this copy without its prefix.
     pub(crate) fn tail<'k>(&self, key: &'k [u8]) -> &'k [u8] {
         key.strip_prefix(&self.bytes).unwrap_or_default()
     }
 }
 
-/// The first key past all copies of a group; the group's keys begin at copy 0. It is the next group's
-/// bare number, not its copy 0: that group's pointer has no more to its key, and stands before.
+/// Returns the exclusive upper bound of a group's copies. This is the next group's bare id rather than its copy 0,
+/// because that group's pointer row has the bare id as its key.
 pub(crate) fn group_end(group: GroupId) -> [u8; 4] {
     group.0.saturating_add(1).to_be_bytes()
 }

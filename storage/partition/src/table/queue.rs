@@ -21,7 +21,7 @@ const MESSAGE: u8 = 2;
 const CONTENT: u8 = 3;
 const DEAD_LETTER: u8 = 4;
 
-/// The number of a message: given out in log order, never reused in its partition.
+/// A message's sequence number: assigned in log order and never reused in its partition.
 pub(crate) type Sequence = u64;
 
 /// The counters of a queue. A queue without messages and dead letters has no row.
@@ -29,7 +29,7 @@ pub(crate) type Sequence = u64;
 pub(crate) struct QueueHeader {
     /// No message has a lower number.
     pub(crate) first: Sequence,
-    /// Messages, those that receivers hold included.
+    /// The number of messages, including locked ones.
     pub(crate) depth: u32,
     /// No dead letter has a lower number.
     pub(crate) first_dead: Sequence,
@@ -66,19 +66,19 @@ pub(crate) fn dead_letter_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u
     numbered(identity_key, DEAD_LETTER, sequence)
 }
 
-/// The tails of an identity's messages from a number on.
+/// Returns the tails of an identity's messages from a number on.
 pub(crate) fn messages_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
     let to = tagged(identity_key, MESSAGE + 1);
     (message_tail(identity_key, first), to)
 }
 
-/// The tails of an identity's dead letters from a number on.
+/// Returns the tails of an identity's dead letters from a number on.
 pub(crate) fn dead_letters_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
     let to = tagged(identity_key, DEAD_LETTER + 1);
     (dead_letter_tail(identity_key, first), to)
 }
 
-/// The number at the end of a tail.
+/// Returns the number at the end of a tail.
 pub(crate) fn sequence_of(tail: &[u8]) -> Result<Sequence, PartitionError> {
     tail.last_chunk()
         .map(|bytes| u64::from_be_bytes(*bytes))
@@ -119,7 +119,7 @@ pub(crate) fn decode_message(bytes: &[u8]) -> Result<QueuedMessage, PartitionErr
     decoded(codec::decode(VERSION, bytes))
 }
 
-/// As it travels in the command and stands in the row.
+/// Encodes content for both the command and the stored row.
 pub(crate) fn encode_content(content: &Event) -> Vec<u8> {
     codec::encode(VERSION, content)
 }

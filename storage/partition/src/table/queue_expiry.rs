@@ -6,7 +6,7 @@ use roost_model::{Identity, Timestamp};
 use super::queue::Sequence;
 use crate::error::PartitionError;
 
-/// There is nothing to say but the key.
+/// A placeholder: the key holds all the data.
 pub(crate) const VALUE: [u8; 1] = [1];
 
 pub(crate) fn tail(expires_at: Timestamp, sequence: Sequence, identity_key: &[u8]) -> Vec<u8> {
@@ -17,17 +17,17 @@ pub(crate) fn tail(expires_at: Timestamp, sequence: Sequence, identity_key: &[u8
     tail
 }
 
-/// The first tail of the messages that expire at or after a moment.
+/// Returns the first tail of the messages that expire at or after a moment.
 pub(crate) fn from(at: Timestamp) -> [u8; 8] {
     at.as_millis().to_be_bytes()
 }
 
-/// The first tail of the messages that expire after a moment.
+/// Returns the first tail of the messages that expire after a moment.
 pub(crate) fn after(at: Timestamp) -> [u8; 8] {
     at.as_millis().saturating_add(1).to_be_bytes()
 }
 
-/// The message that a tail names.
+/// Returns the message that a tail names.
 pub(crate) fn parse(tail: &[u8]) -> Result<(Identity, Sequence), PartitionError> {
     let cut_off = || PartitionError::row("queue expiry", "a key is cut off");
     let rest = tail.get(8..).ok_or_else(cut_off)?;

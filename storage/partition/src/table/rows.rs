@@ -1,4 +1,4 @@
-//! The rows of one copy of a partition, as they stand in the store.
+//! Read access to the stored rows of one copy of a partition.
 
 use bytes::Bytes;
 use roost_engine::{EngineError, GroupId, StateStore, TableId};
@@ -18,7 +18,7 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// The rows of a group's current copy.
+    /// Returns the rows of a group's current copy.
     pub(crate) fn current(store: &StateStore, group: GroupId) -> Result<Self, PartitionError> {
         Ok(Self {
             store: store.clone(),
@@ -30,7 +30,7 @@ impl Rows {
         self.store.get(table, &self.prefix.key(tail))
     }
 
-    /// The rows from one tail (inclusive) to another (exclusive), ascending.
+    /// Returns the rows from one tail (inclusive) to another (exclusive), ascending.
     pub(crate) fn scan<'s>(
         &'s self,
         table: TableId,
@@ -41,7 +41,7 @@ impl Rows {
         self.scan_keys(table, &from, &to)
     }
 
-    /// The rows from a tail on, to the end of the table.
+    /// Returns the rows from a tail on, to the end of the table.
     pub(crate) fn scan_from<'s>(
         &'s self,
         table: TableId,
@@ -64,7 +64,7 @@ impl Rows {
         })
     }
 
-    /// The last row at or after `from` and before `to`.
+    /// Returns the last row at or after `from` and before `to`.
     pub(crate) fn last_before(
         &self,
         table: TableId,

@@ -1,4 +1,4 @@
-//! Bytes that stand on disks: they may never be read otherwise.
+//! Golden bytes of stored rows, whose meaning must never change.
 
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateOptions, StateStore};
@@ -20,7 +20,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn the_partition_row_is_written_as_ever() {
+fn the_partition_row_has_a_stable_encoding() {
     let row = PartitionRow {
         partition: PartitionId(2),
         position: Some(Position {
@@ -55,7 +55,7 @@ fn the_partition_row_is_written_as_ever() {
 }
 
 #[test]
-fn a_session_row_is_written_as_ever() {
+fn a_session_row_has_a_stable_encoding() {
     let state = SessionState {
         epoch: ConnectionEpoch(7),
         generation: Generation(8),
@@ -84,7 +84,7 @@ fn a_session_row_is_written_as_ever() {
 }
 
 #[test]
-fn small_rows_are_written_as_ever() {
+fn small_rows_have_a_stable_encoding() {
     let at = SequenceNumber(5);
     let checkpoint = Checkpoint {
         sequence: at,

@@ -12,7 +12,7 @@ use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork};
 /// A group of a hub whose events are in a shard, unlike those of the source.
 const TARGET: GroupId = GroupId(7 << 16 | 2);
 
-/// Backs a replica up into a new one, a batch of events at a time, with `meanwhile` done to it before each.
+/// Backs up `source` and restores it into a new replica, calling `meanwhile` before each batch of events.
 fn restored(
     source: &mut Replica,
     mut meanwhile: impl FnMut(&mut Replica, SequenceNumber),

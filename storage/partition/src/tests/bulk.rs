@@ -17,7 +17,7 @@ fn put(name: &str, mode: PutMode) -> PutIdentity {
 }
 
 #[test]
-fn a_mode_says_what_becomes_of_an_identity_that_is_there_or_not() {
+fn the_put_mode_controls_creation_and_update() {
     let mut replica = Replica::new();
     assert_eq!(
         replica.reject(put("dev", PutMode::Update)),
@@ -38,7 +38,7 @@ fn a_mode_says_what_becomes_of_an_identity_that_is_there_or_not() {
 }
 
 #[test]
-fn a_precondition_is_for_what_is_there() {
+fn a_precondition_applies_only_to_an_existing_identity() {
     let mut replica = Replica::new();
     let mut command = put("dev", PutMode::CreateOrUpdate);
     command.precondition = Precondition::Matches(ETag(1000));
@@ -157,7 +157,7 @@ fn identity_and_twin_are_taken_together_or_not_at_all() {
 }
 
 #[test]
-fn a_twin_like_any_new_one_takes_no_row() {
+fn a_default_twin_is_not_stored() {
     let mut replica = Replica::new();
     let rows = |replica: &Replica| replica.partition.dump().len();
     let mut bare = Replica::new();
@@ -170,7 +170,7 @@ fn a_twin_like_any_new_one_takes_no_row() {
     assert_eq!(rows(&replica), rows(&bare));
 }
 
-/// The properties of a twin as an export has them.
+/// Returns the properties of a twin as an export has them.
 fn exported(replica: &Replica, name: &str) -> [String; 2] {
     let twin = replica.reader().twin(&id(name)).unwrap();
     let twin = twin.view();
@@ -188,7 +188,7 @@ fn exported(replica: &Replica, name: &str) -> [String; 2] {
     })
 }
 
-/// The line of an identity in an export of a hub.
+/// Returns the line of an identity in an export of a hub.
 fn line(replica: &Replica, name: &str) -> PutIdentity {
     let [desired, reported] = exported(replica, name);
     let restore = |json: &str, versioned| {

@@ -61,7 +61,7 @@ fn a_consumer_may_rewind_and_may_forget() {
 #[test]
 fn a_checkpoint_past_the_end_or_of_a_nameless_group_is_refused() {
     let mut replica = talkative();
-    // The event that comes next would be passed over.
+    // A checkpoint at the end would skip the next event.
     assert_eq!(replica.reject(set("g", 5)), Rejection::InvalidCheckpoint);
     assert_eq!(replica.reject(set("", 1)), Rejection::InvalidCheckpoint);
     assert_eq!(

@@ -46,7 +46,7 @@ fn a_device_that_becomes_an_edge_device_gets_them_and_loses_them_again() {
     on.edge = Some(edge());
     replica.update(on.clone());
     assert_eq!(modules(&replica, "gate"), ["$edgeAgent", "$edgeHub", "own"]);
-    // Again: those that are there stay as they are.
+    // Repeating the update leaves existing modules unchanged.
     let before = replica.reader().identity(&id("gate/$edgeHub")).unwrap();
     let device = replica.update(on).record;
     assert_eq!(

@@ -114,7 +114,7 @@ fn an_append_of_which_nothing_is_stored_takes_no_place() {
 }
 
 #[test]
-fn a_new_session_counts_anew() {
+fn a_new_session_restarts_its_sequence() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");
@@ -184,7 +184,7 @@ fn a_reader_gets_what_it_asks_for_and_no_more() {
 }
 
 #[test]
-fn the_owner_hears_of_every_append_and_of_nothing_else() {
+fn the_append_hook_fires_only_for_appends() {
     let heard = Arc::new(AtomicU64::new(u64::MAX));
     let calls = Arc::new(AtomicU64::new(0));
     let mut replica = Replica::new();
@@ -251,7 +251,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(8))]
 
     #[test]
-    fn the_place_of_a_time_is_found(
+    fn a_time_resolves_to_its_sequence_number(
         steps in prop::collection::vec((0u64..3, 1u64..4), 1..20), asked in 0u64..70
     ) {
         let mut replica = Replica::new();

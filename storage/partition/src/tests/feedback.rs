@@ -11,7 +11,7 @@ use crate::{DeleteIdentity, QueueLimits, Rejection};
 
 const WAIT: Duration = Duration::from_secs(15);
 
-/// A device that has completed so many messages.
+/// Returns a replica whose device has completed `count` messages.
 fn completed(count: usize) -> Replica {
     let mut replica = Replica::new();
     replica.create("dev");
@@ -50,7 +50,7 @@ fn senders_hear_about_the_outcomes_that_they_asked_for() {
 }
 
 #[test]
-fn feedback_waits_for_company_but_not_for_ever() {
+fn a_partial_feedback_batch_is_delivered_after_the_delay() {
     let mut replica = completed(2);
     assert_eq!(replica.feedback(WAIT), None);
     replica.now.0 += 15_000;
@@ -108,7 +108,7 @@ fn a_batch_that_is_abandoned_too_often_is_dropped() {
 }
 
 #[test]
-fn feedback_that_nobody_reads_goes() {
+fn unread_feedback_expires() {
     let mut replica = completed(3);
     replica.feedback(Duration::ZERO).unwrap();
     complete(&mut replica, "late");

@@ -1,4 +1,4 @@
-//! Made-up histories: logs of entries that make sense, more or less.
+//! Randomly generated logs.
 
 mod queue_steps;
 
@@ -31,7 +31,7 @@ pub(super) enum Entry {
     Commands { pause: i8, steps: Vec<Step> },
 }
 
-/// One command, in words that any state gives a meaning to.
+/// An abstract command that can be applied in any state.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     Create {
@@ -170,7 +170,7 @@ pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
     })
 }
 
-/// A replica that went through a history, one entry after the other.
+/// Returns a replica that went through a history, one entry after the other.
 pub(super) fn live(entries: &[Entry]) -> Replica {
     let mut replica = Replica::new();
     for entry in entries {

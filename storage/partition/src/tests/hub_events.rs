@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::support::{Replica, create, every_event, id, merge, report, update_twin};
 use crate::{DeleteIdentity, DetachReason, HubEvents, UpdateTwin};
 
-/// All events that are not telemetry, and what kind each is of.
+/// Returns all events other than telemetry.
 fn told(replica: &Replica) -> Vec<(Record, Event)> {
     let reader = replica.reader();
     let batches = reader
@@ -41,7 +41,7 @@ fn body(event: &Event) -> Value {
 }
 
 #[test]
-fn a_twin_change_is_told_with_its_nulls_its_metadata_and_the_services_properties() {
+fn a_twin_change_event_has_nulls_metadata_and_iot_hub_properties() {
     let mut replica = replica();
     let record = replica.create("dev");
     replica.update_twin(UpdateTwin {
@@ -87,7 +87,7 @@ fn a_twin_change_is_told_with_its_nulls_its_metadata_and_the_services_properties
 }
 
 #[test]
-fn a_replacement_and_a_report_are_told_as_such() {
+fn replacements_and_reports_emit_their_own_events() {
     let mut replica = replica();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
@@ -110,7 +110,7 @@ fn a_replacement_and_a_report_are_told_as_such() {
 }
 
 #[test]
-fn the_life_of_identities_is_told_with_their_twins() {
+fn lifecycle_events_include_the_twin() {
     let mut replica = replica();
     replica.create("dev");
     replica.create("dev/mod");
@@ -142,7 +142,7 @@ fn the_life_of_identities_is_told_with_their_twins() {
 }
 
 #[test]
-fn connections_are_told_in_rising_numbers_and_a_takeover_is_none() {
+fn connection_events_are_ordered_and_a_takeover_emits_none() {
     let mut replica = replica();
     replica.create("dev");
     replica.attach("dev");
@@ -167,7 +167,7 @@ fn connections_are_told_in_rising_numbers_and_a_takeover_is_none() {
 }
 
 #[test]
-fn only_what_the_hub_is_set_to_tell_is_told() {
+fn only_configured_event_sources_are_emitted() {
     let mut replica = Replica::new();
     replica.create("silent");
     replica.hub = Some(HubEvents {
@@ -198,7 +198,7 @@ fn hub_events_keep_their_place_among_telemetry_and_make_one_batch_an_entry() {
 }
 
 #[test]
-fn many_large_twins_that_go_at_once_do_not_make_a_row_that_cannot_travel() {
+fn deleting_many_large_twins_keeps_event_rows_bounded() {
     let mut replica = replica();
     let text = "x".repeat(4_000);
     let properties: Vec<String> = (0..7).map(|n| format!(r#""p{n}":"{text}""#)).collect();

@@ -3,10 +3,9 @@ use std::time::Duration;
 
 use super::support::{Replica, record};
 
-/// Longer than any of this takes.
-const PATIENCE: Duration = Duration::from_secs(30);
+const VIEW_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A replica that has applied ten entries one by one, and its checksum after each.
+/// Returns a replica that has applied ten entries one by one, and its checksum after each.
 fn step_by_step() -> (Replica, Vec<u64>) {
     let mut replica = Replica::new();
     let mut prints = Vec::new();
@@ -23,11 +22,11 @@ fn step_by_step() -> (Replica, Vec<u64>) {
 }
 
 #[test]
-fn the_rows_are_seen_as_of_an_entry_that_has_others_behind_it() {
+fn the_rows_are_seen_as_of_an_entry_that_has_others_after_it() {
     let (donor, prints) = step_by_step();
     let mut other = Replica::new();
     let (reader, index_waiters) = (other.reader(), other.reader());
-    let seen = thread::spawn(move || reader.fingerprint_at(5, PATIENCE).unwrap());
+    let seen = thread::spawn(move || reader.fingerprint_at(5, VIEW_TIMEOUT).unwrap());
     while !index_waiters.shared.index_waiters.is_awaited() {
         thread::yield_now();
     }
@@ -41,8 +40,11 @@ fn the_rows_are_seen_as_of_an_entry_that_has_others_behind_it() {
 fn an_entry_is_seen_while_it_is_the_last_one_and_not_afterwards() {
     let (replica, prints) = step_by_step();
     let reader = replica.reader();
-    assert_eq!(reader.fingerprint_at(9, PATIENCE).unwrap(), Some(prints[9]));
-    assert_eq!(reader.fingerprint_at(8, PATIENCE).unwrap(), None);
+    assert_eq!(
+        reader.fingerprint_at(9, VIEW_TIMEOUT).unwrap(),
+        Some(prints[9])
+    );
+    assert_eq!(reader.fingerprint_at(8, VIEW_TIMEOUT).unwrap(), None);
     let soon = Duration::from_millis(1);
     assert_eq!(reader.fingerprint_at(10, soon).unwrap(), None);
 }

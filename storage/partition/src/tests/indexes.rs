@@ -88,7 +88,7 @@ fn a_step_sees_twins_that_the_same_entry_wrote() {
 }
 
 #[test]
-fn there_are_as_many_indexes_as_there_may_be_and_the_named_one_goes_for_another() {
+fn the_named_index_is_evicted_at_the_index_limit() {
     let mut replica = with_tags(3);
     assert_eq!(step(&mut replica, build("tags.n", 9)), IndexStep::Built);
     assert_eq!(step(&mut replica, build("tags.m", 9)), IndexStep::Built);

@@ -48,7 +48,7 @@ fn keys_are_replaced_or_change_places() {
 }
 
 #[test]
-fn a_session_ends_with_the_key_that_it_rests_on_and_no_sooner() {
+fn a_session_ends_only_when_its_key_is_replaced() {
     for (which, ends) in [
         (WhichKey::Primary, false),
         (WhichKey::Swap, false),

@@ -1,4 +1,4 @@
-//! The rows of lanes.
+//! The rows of route workers.
 
 use roost_model::routing::{LaneId, LaneRecord, Seal, SetAside};
 use roost_model::{ETag, SequenceNumber, Timestamp};
@@ -24,7 +24,7 @@ fn lane(id: u64, next: u64, sealed_up_to: Option<u64>) -> StoredLane {
 }
 
 #[test]
-fn a_late_save_takes_back_neither_a_place_nor_a_seal() {
+fn a_stale_save_reverts_neither_offset_nor_seal() {
     let mut replica = Replica::new();
     let steps = [
         (lane(1, 5, None), lane(1, 5, None)),

@@ -97,7 +97,7 @@ fn an_entry_that_cannot_be_read_stops_the_replica_and_writes_nothing() {
         matches!(stopped, Err(PartitionError::Stopped)),
         "{stopped:?}"
     );
-    // Opened anew, it goes on from where it was.
+    // After reopening, it resumes from the last applied entry.
     let store = replica.store.clone();
     replica.partition = Partition::open(store, GROUP, PARTITION, settings()).unwrap();
     assert!(replica.partition.apply(vec![(next, command(5))]).is_ok());
@@ -145,7 +145,7 @@ fn the_data_of_another_partition_is_refused() {
 }
 
 #[test]
-fn a_destroyed_group_begins_anew() {
+fn a_destroyed_group_reopens_empty() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");

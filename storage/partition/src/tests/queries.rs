@@ -175,7 +175,7 @@ fn system_members_are_shown_as_in_the_twin() {
 }
 
 #[test]
-fn everything_is_the_twin_as_a_back_end_reads_it() {
+fn select_star_returns_the_full_twin_document() {
     let mut replica = hub();
     replica.attach("a");
     let rows = ask(&replica, "SELECT * FROM devices WHERE deviceId = 'a'");
@@ -201,7 +201,7 @@ fn a_module_has_the_status_of_its_device() {
 }
 
 #[test]
-fn slices_continue_behind_a_key_until_the_end() {
+fn slices_continue_after_a_key_until_the_end() {
     let replica = hub();
     let mut wanted = QuerySlice {
         limit: 2,
@@ -243,7 +243,7 @@ fn a_slice_ends_early_when_it_is_told_to_or_has_enough_bytes() {
 }
 
 #[test]
-fn an_order_gives_its_first_rows_and_goes_on_behind_a_place() {
+fn ordered_results_resume_after_a_cursor() {
     let replica = hub();
     let query = "SELECT deviceId FROM devices ORDER BY tags.floor DESC, deviceId";
     let mut wanted = QuerySlice {
@@ -289,7 +289,7 @@ fn groups_hold_rows_with_the_same_values() {
 }
 
 #[test]
-fn counts_of_everything_are_not_counted() {
+fn an_unfiltered_count_needs_no_scan() {
     let replica = hub();
     let run = ask_slice(&replica.reader(), "SELECT COUNT() FROM devices", &slice());
     assert_eq!((run.plan, run.looked_at), (QueryPlan::Counters, 0));
@@ -325,7 +325,7 @@ fn an_equality_uses_an_index_once_it_is_built_and_names_it_until_then() {
 }
 
 #[test]
-fn more_groups_than_there_may_be_are_refused() {
+fn the_group_count_limit_is_enforced() {
     let mut replica = Replica::new();
     let long = "x".repeat(128);
     let names: Vec<_> = (0..roost_model::limits::MAX_QUERY_GROUPS + 1)
@@ -410,7 +410,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn whichever_way_rows_are_found_they_are_the_same(entries in entries(60)) {
+    fn all_plans_return_the_same_rows(entries in entries(60)) {
         let replica = live(&entries);
         for path in INDEXABLE {
             for value in ["1", "'x'", "true"] {

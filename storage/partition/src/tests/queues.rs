@@ -61,7 +61,7 @@ fn a_completed_message_is_gone_and_its_sender_hears_of_it() {
 }
 
 #[test]
-fn as_many_messages_wait_as_may_and_one_more_is_refused() {
+fn the_queue_depth_limit_is_enforced() {
     let mut replica = with_device();
     for body in ["a", "b", "c", "d"] {
         replica.enqueue("dev", body);
@@ -80,7 +80,7 @@ fn as_many_messages_wait_as_may_and_one_more_is_refused() {
 }
 
 #[test]
-fn a_message_is_as_large_and_waits_as_long_as_it_may_and_no_more() {
+fn message_size_and_ttl_limits_are_enforced() {
     let mut replica = with_device();
     let limits = QueueLimits::default();
     let sized = |bytes: usize| {
@@ -125,7 +125,7 @@ fn a_message_to_nobody_is_refused() {
 }
 
 #[test]
-fn a_lock_lapses_without_counting_and_the_message_is_delivered_again() {
+fn an_expired_lock_redelivers_without_counting() {
     let mut replica = with_device();
     replica.enqueue("dev", "a");
     let late = replica.receive("dev");
@@ -246,7 +246,7 @@ fn an_expired_message_is_not_delivered_and_causes_feedback() {
 }
 
 #[test]
-fn a_sweep_gives_up_what_is_due_and_not_what_is_held() {
+fn a_sweep_dead_letters_expired_messages_unless_locked() {
     let mut replica = with_device();
     replica.create("other");
     let until = replica.now.0 + 100;
@@ -271,7 +271,7 @@ fn a_sweep_gives_up_what_is_due_and_not_what_is_held() {
         2
     );
     replica.assert_sound();
-    // A receiver that holds it in time has processed it.
+    // A message locked before its expiry can still be completed.
     let fate = replica.settle("dev", token, Settlement::Complete);
     assert_eq!(fate, Ok(Fate::Completed));
     replica.assert_sound();
@@ -294,7 +294,7 @@ fn a_message_that_has_expired_when_it_comes_is_given_up_at_once() {
 }
 
 #[test]
-fn a_purge_takes_what_waits_and_leaves_what_is_held() {
+fn a_purge_skips_locked_messages() {
     let mut replica = with_device();
     for body in ["a", "b", "c", "d"] {
         replica.enqueue("dev", body);
@@ -331,7 +331,7 @@ fn a_message_is_locked_for_the_waiting_session_in_the_write_that_stores_it() {
         .held_by(&id("dev"), epoch, replica.now, 10)
         .unwrap();
     assert_eq!(held, [(enqueued.sequence, enqueued.message)]);
-    // The session is another one now: nobody holds what comes.
+    // The session was replaced, so the new message is not locked.
     replica.attach("dev");
     assert_eq!(replica.enqueue_with(command).message.lock, None);
     replica.assert_sound();
@@ -376,7 +376,7 @@ fn a_deleted_device_takes_its_queue_with_it_and_a_new_one_sees_nothing_of_it() {
     let token = replica.receive("dev");
     replica.enqueue("dev", "waits");
     replica.enqueue("dev/mod", "waits");
-    // In one entry, so that what is written and not stored yet is found, too.
+    // Use one entry, to cover rows that are still in the write batch.
     let delete = DeleteIdentity {
         identity: id("dev"),
         precondition: Precondition::None,
@@ -396,7 +396,7 @@ fn a_deleted_device_takes_its_queue_with_it_and_a_new_one_sees_nothing_of_it() {
 }
 
 #[test]
-fn a_page_of_a_queue_goes_on_where_the_last_one_ended() {
+fn a_page_of_a_queue_continues_where_the_last_one_ended() {
     let mut replica = with_device();
     for body in ["a", "b", "c"] {
         replica.enqueue("dev", body);
@@ -423,7 +423,7 @@ fn a_sweep_from_a_time_that_has_not_come_yet_finds_what_is_due() {
         most: 1000,
         limits: limits(),
     };
-    // what the same entry has written is read in another way
+    // Rows written by the same entry take a different read path.
     let enqueue = message("dev", "a");
     let answers = replica.propose(vec![enqueue.into(), sweep.into()]);
     let Outcome::Queue(QueueOutcome::Swept(swept)) = &answers[1] else {

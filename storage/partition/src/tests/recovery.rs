@@ -10,7 +10,7 @@ use crate::{Partition, Payload, Position};
 enum Incident {
     None,
     Flush,
-    /// Flush, and give trimmed files back.
+    /// Flush, and reclaim trimmed files.
     Reclaim,
     /// Lose everything that is not durable.
     Crash,
@@ -28,7 +28,7 @@ fn plan() -> impl Strategy<Value = Vec<(usize, usize, Incident)>> {
     prop::collection::vec((1usize..12, 0usize..3, incident), 1..10)
 }
 
-/// Applies a log in other portions than it was made in, some entries twice, with incidents between.
+/// Replays a log with different batching, repeated entries and injected faults.
 fn replay(log: &[(Position, Payload)], plan: &[(usize, usize, Incident)]) -> Replica {
     let mut replica = Replica::new();
     let rest = (log.len(), 0, Incident::None);
@@ -100,7 +100,7 @@ fn a_history_long_enough_for_many_marks_replays_from_every_point() {
 }
 
 #[test]
-fn unflushed_progress_is_told_by_the_events_and_by_the_log() {
+fn unflushed_progress_is_recovered_from_events_and_the_log() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;

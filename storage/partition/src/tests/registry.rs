@@ -232,7 +232,7 @@ fn a_status_reason_has_128_characters_at_most() {
 }
 
 #[test]
-fn listing_goes_on_behind_the_last_one_seen() {
+fn listing_continues_after_the_last_one_seen() {
     let mut replica = Replica::new();
     for name in ["b", "a", "a/x", "a/y", "c", "b/z"] {
         if name.contains('/')

@@ -18,7 +18,7 @@ fn renew(replica: &Replica, epoch: ConnectionEpoch) -> Renew {
 }
 
 #[test]
-fn a_renewed_session_goes_on_as_it_was() {
+fn a_renewed_session_continues_as_it_was() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;

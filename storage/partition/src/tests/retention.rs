@@ -39,7 +39,7 @@ fn trim(replica: &mut Replica, before: u64) -> u64 {
 }
 
 #[test]
-fn whole_batches_go_and_the_begin_never_goes_back() {
+fn trimming_removes_whole_batches_and_is_monotonic() {
     let mut replica = ten_batches();
     assert_eq!(trim(&mut replica, 8), 6);
     assert_eq!(replica.reader().bounds().begin, SequenceNumber(6));
@@ -62,7 +62,7 @@ fn a_reader_that_asks_for_trimmed_events_gets_the_oldest_kept() {
 }
 
 #[test]
-fn everything_may_go_and_the_stream_goes_on() {
+fn the_stream_continues_after_a_full_trim() {
     let mut replica = ten_batches();
     assert_eq!(trim(&mut replica, 1000), 30);
     assert!(replica.reader().bounds().is_empty());
@@ -76,7 +76,7 @@ fn everything_may_go_and_the_stream_goes_on() {
 }
 
 #[test]
-fn progress_survives_the_events_that_told_it() {
+fn session_progress_survives_trimming() {
     let mut replica = ten_batches();
     trim(&mut replica, 1000);
     replica.store.flush().unwrap();
@@ -146,7 +146,7 @@ fn retention_by_size_keeps_the_newest_events() {
     assert_eq!(keep(whole), None);
     let half = keep(whole / 2).unwrap();
     assert!((15..=24).contains(&half.get()), "{half}");
-    // The last mark stands behind the ninth batch.
+    // The last mark follows the ninth batch.
     assert_eq!(keep(0), Some(SequenceNumber(27)));
     let begin = trim(&mut replica, half.get());
     assert_eq!(begin, half.get());
@@ -187,7 +187,7 @@ fn trimmed_events_are_back_after_a_crash_before_the_flush() {
 }
 
 #[test]
-fn much_that_was_trimmed_leaves_the_disk_though_nothing_more_comes() {
+fn a_large_trim_frees_disk_space_without_more_writes() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;

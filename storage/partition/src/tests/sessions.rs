@@ -26,12 +26,12 @@ fn the_newest_session_replaces_the_one_before_it() {
 }
 
 #[test]
-fn a_session_ends_for_readers_with_the_record_that_tells_of_it() {
+fn readers_see_a_session_end_atomically_with_its_record() {
     let mut replica = Replica::new();
     replica.create("dev");
     let attached = replica.attach("dev");
     let reader = replica.reader();
-    // As in the middle of an entry that ends the session: memory knows, the disk does not yet.
+    // Simulate a detach in mid-apply: the session is gone from memory but still on disk.
     let shared = &reader.shared;
     let gone = shared.sessions.write().remove(&identity_key(&id("dev")));
     assert!(gone.is_some() && reader.session(&id("dev")).is_none());
@@ -222,7 +222,7 @@ fn a_will_is_stored_as_telemetry_when_the_connection_is_lost() {
 }
 
 #[test]
-fn a_will_is_dropped_by_a_goodbye_a_cut_and_a_newer_session() {
+fn a_will_is_dropped_on_clean_disconnect_revocation_and_takeover() {
     for why in [
         DetachReason::Clean,
         DetachReason::Revoked,
@@ -252,7 +252,7 @@ fn the_times_of_a_connection_are_told_while_it_lasts_and_kept_afterwards() {
     let after = record(&replica);
     assert_eq!(after.connection_state_updated_at, replica.now);
     assert_eq!(after.last_activity_at, said_at);
-    // Coming and going is no change of the document.
+    // Connecting and disconnecting do not change the entity tag.
     assert_eq!(after.etag, created.etag);
 }
 

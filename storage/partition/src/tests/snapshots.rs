@@ -5,7 +5,7 @@ use super::history::{entries, live};
 use super::support::{GROUP, PARTITION, Replica, id, record, settings};
 use crate::{Partition, PartitionError, SnapshotError, TrimEvents};
 
-/// A replica with a row of every kind, and more than one chunk of events.
+/// Returns a replica with a row of every kind, and more than one chunk of events.
 fn donor() -> Replica {
     let mut replica = Replica::new();
     replica.apply(crate::Payload::Membership(Bytes::from_static(b"members")));
@@ -34,7 +34,7 @@ fn staging_is_empty(replica: &Replica) -> bool {
 }
 
 #[test]
-fn a_fresh_replica_becomes_what_another_one_is() {
+fn a_fresh_replica_equals_the_source_of_its_snapshot() {
     let donor = donor();
     let chunks = donor.export();
     assert!(chunks.len() > 3, "{}", chunks.len());
@@ -79,7 +79,7 @@ fn an_export_shows_the_moment_at_which_it_was_taken() {
     let mut export = donor.partition.export().unwrap();
     let mut same = Replica::new();
     same.partition.apply(donor.log.clone()).unwrap();
-    // The donor goes on, trims, and would like its disk back.
+    // The donor trims and flushes while the export is open.
     donor.run(TrimEvents {
         before: roost_model::SequenceNumber(1000),
     });
@@ -274,7 +274,7 @@ fn a_damaged_stream_is_refused_and_changes_nothing() {
         prop_assert!(staging_is_empty(&replica));
         prop_assert_eq!(&replica.partition.dump(), &before);
     });
-    // After all that, the whole stream is still welcome.
+    // The intact stream is still accepted afterwards.
     replica.adopt(&chunks);
     replica.assert_equals(&donor);
 }

@@ -52,7 +52,7 @@ fn subscriptions_outlive_a_connection_that_asked_for_it_and_a_crash() {
     assert_eq!(first.resumed, None);
     replica.run(subscribe("dev", first.epoch, METHODS));
 
-    // A takeover and a connection after a break find them alike.
+    // Both a takeover and a reconnect resume the subscriptions.
     assert_eq!(replica.attach("dev").resumed, Some(METHODS));
     replica.detach("dev", DetachReason::Lost);
     assert_eq!(replica.attach("dev").resumed, Some(METHODS));
@@ -85,7 +85,7 @@ fn notifications_of_a_subscribed_device_can_be_sent_again() {
     replica.create("dev");
     let wanted = Channels::NONE.with(Channel::DesiredProperties);
     let epoch = replica.attach("dev").epoch;
-    // Nobody wants to be told of this one.
+    // Not buffered, because the device has not subscribed yet.
     replica.desire("dev", r#"{"a":1}"#);
     replica.run(subscribe("dev", epoch, wanted));
     for json in [r#"{"b":1}"#, r#"{"a":null}"#] {
@@ -103,7 +103,7 @@ fn notifications_of_a_subscribed_device_can_be_sent_again() {
     assert_eq!(behind(&replica, 2), Some(vec![b, a.clone()]));
     assert_eq!(behind(&replica, 3), Some(vec![a]));
 
-    // A snapshot does not hold them, and what was there before it leads nowhere.
+    // Snapshots do not include the buffer, and installing one clears it.
     let chunks = replica.export();
     replica.adopt(&chunks);
     assert_eq!(behind(&replica, 2), None);

@@ -1,4 +1,4 @@
-//! A replica in a temporary directory, and short words for what tests say.
+//! Test helpers: a replica in a temporary directory, and command builders.
 
 pub(super) mod disk;
 pub(super) mod queues;
@@ -78,7 +78,7 @@ impl Replica {
         }
     }
 
-    /// The files of this moment, opened as if the process had died.
+    /// Opens a copy of the current files, simulating a crash.
     pub(super) fn crashed(&self) -> Self {
         let dir = TempDir::new().unwrap();
         disk::copy_stable(&self.dir.path().join("state"), &dir.path().join("state"));
@@ -159,7 +159,7 @@ impl Replica {
         }
     }
 
-    /// The patch of the desired properties that this JSON is.
+    /// Merges `json` into the desired properties.
     pub(super) fn desire(&mut self, name: &str, json: &str) -> TwinUpdated {
         self.update_twin(UpdateTwin {
             desired: merge(json),
@@ -211,7 +211,7 @@ impl Replica {
         bodies(&self.reader())
     }
 
-    /// Takes in another replica's export.
+    /// Installs another replica's export.
     pub(super) fn adopt(&mut self, chunks: &[Bytes]) {
         let mut import = self.partition.import(&self.staging()).unwrap();
         for chunk in chunks {
@@ -230,7 +230,7 @@ impl Replica {
         assert_eq!(invariant::check(&self.reader()).unwrap(), []);
     }
 
-    /// The same rows, and the same state in memory.
+    /// Asserts that both replicas have the same rows and in-memory state.
     pub(super) fn assert_equals(&self, other: &Self) {
         let (ours, theirs) = (self.partition.dump(), other.partition.dump());
         for (one, two) in ours.iter().zip(&theirs) {
@@ -298,7 +298,7 @@ pub(super) fn create(name: &str) -> CreateIdentity {
     }
 }
 
-/// An update that changes nothing but the entity tag.
+/// Returns an update that changes nothing but the entity tag.
 pub(super) fn update(record: &IdentityRecord) -> UpdateIdentity {
     UpdateIdentity {
         identity: record.identity.clone(),
@@ -347,7 +347,7 @@ pub(super) fn merge(json: &str) -> Option<SectionChange> {
     Some(SectionChange::Merge(patch(json)))
 }
 
-/// An update that touches nothing.
+/// Returns an update that touches nothing.
 pub(super) fn update_twin(name: &str) -> UpdateTwin {
     UpdateTwin {
         identity: id(name),
@@ -380,12 +380,12 @@ pub(super) fn will(body: &str) -> Will {
     Will(event(body))
 }
 
-/// A record of a session.
+/// Returns a record of a session.
 pub(super) fn record(name: &str, epoch: ConnectionEpoch, sequence: u64, body: &str) -> Bytes {
     record_of(name, Generation(0), epoch, sequence, body)
 }
 
-/// A record of a one-shot request.
+/// Returns a record of a one-shot request.
 pub(super) fn one_shot(record: &IdentityRecord, body: &str) -> Bytes {
     let name = record.identity.to_string();
     record_of(&name, record.generation, ConnectionEpoch(0), 0, body)
@@ -421,7 +421,7 @@ pub(super) fn append(records: &[Bytes]) -> AppendEvents {
     }
 }
 
-/// `tags.a` and the like.
+/// Parses a path such as `tags.a`.
 pub(super) fn index_path(text: &str) -> IndexPath {
     let query = Query::parse(&format!("SELECT * FROM devices WHERE {text} = 1")).unwrap();
     let program = Program::compile(&query);

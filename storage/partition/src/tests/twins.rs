@@ -51,7 +51,7 @@ fn a_twin_comes_with_its_identity_and_goes_with_it() {
 }
 
 #[test]
-fn an_update_answers_the_twin_and_what_the_device_is_to_be_told() {
+fn an_update_returns_the_twin_and_the_device_notification() {
     let mut replica = Replica::new();
     replica.create("dev");
     let updated = replica.update_twin(UpdateTwin {

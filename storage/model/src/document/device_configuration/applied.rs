@@ -8,7 +8,7 @@ pub struct AppliedConfiguration {
     pub id: String,
     pub instance: u64,
     pub status: ConfigurationStatus,
-    /// The paths that it has set, with dots.
+    /// The dot-separated paths that it set.
     pub paths: Vec<String>,
     /// Whether it sets the twins of the device's modules, and none of its own paths.
     pub is_deployment: bool,
@@ -17,9 +17,9 @@ pub struct AppliedConfiguration {
 /// The order of variants is the encoding: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
 pub enum ConfigurationStatus {
-    /// Others win all its paths.
+    /// All of its paths are overridden by other configurations.
     Targeted,
     Applied,
-    /// The twin has no room for it.
+    /// Applying it would exceed the twin's limits.
     Refused,
 }

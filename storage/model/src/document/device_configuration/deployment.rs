@@ -20,20 +20,20 @@ use crate::twin::{Object, Patch, TwinRef, TwinUpdate};
 #[derive(Debug, Clone, Default)]
 pub struct ModulesContent(BTreeMap<ModuleId, (bool, Paths)>);
 
-/// A configuration with `modulesContent`, made ready for many devices.
+/// A compiled configuration with `modulesContent`.
 #[derive(Debug, Clone)]
 pub struct Deployment {
     pub id: String,
     pub instance: u64,
     pub priority: i32,
-    /// None for a deployment without a target.
+    /// `None` for a deployment without a target.
     pub condition: Option<Program>,
     pub(super) content: ModulesContent,
 }
 
 impl ModulesContent {
     /// # Errors
-    /// The first module whose id or content is invalid.
+    /// Returns an error for the first module whose id or content is invalid.
     pub fn parse(json: &str) -> Result<Self, InvalidDocument> {
         let modules: BTreeMap<String, &RawValue> = serde_json::from_str(json)
             .map_err(|error| invalid(format!("invalid modulesContent: {error}")))?;
@@ -52,10 +52,10 @@ impl ModulesContent {
         each.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Checks that new twins can hold it.
+    /// Checks that the content fits in empty twins.
     ///
     /// # Errors
-    /// As [`ModulesContent::patch`].
+    /// Same as [`ModulesContent::patch`].
     pub fn check(&self, limits: &Limits) -> Result<(), InvalidDocument> {
         let mut modules = self.modules();
         modules.try_for_each(|module| self.patch(module, &TwinRef::NEW, limits).map(drop))
@@ -65,10 +65,10 @@ impl ModulesContent {
         self.0.keys()
     }
 
-    /// The merge patch that brings a module's desired properties to this content; empty if they are there.
+    /// Returns the merge patch that applies this content to a module's desired properties; empty if up to date.
     ///
     /// # Errors
-    /// The first rule or limit of twins that the result breaks.
+    /// Returns an error for the first rule or limit of twins that the result breaks.
     pub fn patch(
         &self,
         module: &ModuleId,
@@ -90,7 +90,8 @@ impl ModulesContent {
             .map_err(|error| of_module(module.as_str(), error))
     }
 
-    /// Nothing on the wire marks a layer: a base is what sets all of the agent's desired properties.
+    /// Returns whether this sets all of the agent's desired properties. The wire format has no other marker that
+    /// distinguishes a base deployment from a layer.
     fn is_base(&self) -> bool {
         let mut modules = self.0.iter();
         modules.any(|(module, (is_whole, _))| *is_whole && module.as_str() == EDGE_AGENT)
@@ -108,8 +109,8 @@ impl ModulesContent {
 }
 
 impl Deployment {
-    /// The statuses of the deployments that match a device, the winning one first. The highest base applies, and the
-    /// layers of a higher priority.
+    /// Returns the status of each of `matches`, which are in descending priority. The highest-priority base applies, as
+    /// do layers with a higher priority than that base.
     pub fn statuses(matches: &[&Self]) -> Vec<AppliedConfiguration> {
         let base = matches.iter().find(|one| one.content.is_base());
         let statuses = matches.iter().map(|one| {
@@ -130,7 +131,7 @@ impl Deployment {
         statuses.collect()
     }
 
-    /// The content of those that apply, laid over each other; empty without a base.
+    /// Merges the content of the deployments that apply. The result is empty without a base.
     pub fn combine(matches: &[&Self]) -> ModulesContent {
         let mut content = ModulesContent::default();
         for (one, applied) in matches.iter().zip(Self::statuses(matches)).rev() {

@@ -1,4 +1,4 @@
-//! Lays the configurations that match a twin over each other, and finds what that changes.
+//! Merges the configurations that match a twin by priority and computes the resulting patch.
 
 use std::cmp::Reverse;
 
@@ -9,24 +9,24 @@ use super::{ContentKind, DeviceConfiguration};
 use crate::query::Program;
 use crate::twin::{Object, ObjectRef, Value};
 
-/// A configuration, made ready for many twins.
+/// A compiled configuration.
 #[derive(Debug, Clone)]
 pub struct Layer {
     pub id: String,
     pub instance: u64,
     pub priority: i32,
-    /// None for a configuration without a target.
+    /// `None` for a configuration without a target.
     pub condition: Option<Program>,
     paths: Vec<(Vec<String>, Value)>,
 }
 
-/// All configurations of a hub, the winning one first.
+/// All configurations of a hub, highest priority first.
 #[derive(Debug, Clone, Default)]
 pub struct Layering {
     pub layers: Vec<Layer>,
-    /// Those with `modulesContent`.
+    /// Configurations with `modulesContent`.
     pub deployments: Vec<Deployment>,
-    /// The instances of those that were deleted together with their settings.
+    /// Instances of configurations that were deleted together with their settings.
     removals: Vec<u64>,
 }
 
@@ -44,7 +44,7 @@ pub struct PathOwner {
 }
 
 impl Layering {
-    /// Leaves out a configuration that this release cannot read.
+    /// Compiles and sorts the configurations, skipping any that this release cannot parse.
     pub fn new(mut all: Vec<(String, DeviceConfiguration)>, removals: Vec<u64>) -> Self {
         all.sort_by_key(|(_, one)| Reverse((one.priority, one.created_at, one.instance)));
         let is_deployment =
@@ -75,7 +75,7 @@ impl Layering {
         }
     }
 
-    /// Whether `applied` is the result of exactly these matches, so that the twin is left alone.
+    /// Returns whether `applied` is the result of exactly these matches, so that the twin is left alone.
     pub fn is_settled(matches: &[&Layer], applied: &[AppliedConfiguration]) -> bool {
         let before = applied.iter().map(|one| one.instance);
         before.eq(matches.iter().map(|layer| layer.instance))
@@ -84,10 +84,10 @@ impl Layering {
                 .all(|one| one.status != ConfigurationStatus::Refused)
     }
 
-    /// The merge patch that brings the desired properties to what `matches` give, and the new statuses.
+    /// Returns the merge patch that applies `matches` to the desired properties, and the new statuses.
     ///
-    /// A twin that has left a configuration loses its paths. Those of a deleted one stay, unless it was deleted with its
-    /// settings.
+    /// Paths set by a configuration that no longer matches are removed. Paths of a deleted configuration remain, unless
+    /// it was deleted with its settings.
     pub fn reconcile(
         &self,
         matches: &[&Layer],
@@ -141,7 +141,7 @@ impl Layering {
         )
     }
 
-    /// The statuses of a twin that has no room for the change from `before` to `after`, and so stays as it is.
+    /// Returns the statuses to record when the change from `before` to `after` does not fit in the twin.
     pub fn refuse(
         before: &[AppliedConfiguration],
         after: Vec<AppliedConfiguration>,
@@ -169,7 +169,7 @@ impl Layering {
         kept.chain(left).collect()
     }
 
-    /// For each path that one of `matches` wins, who that is.
+    /// Returns the winning configuration for each path that `matches` set.
     pub fn explain(matches: &[&Layer], desired: ObjectRef<'_>) -> Vec<PathOwner> {
         let current = Object::from(desired);
         let mut owners = Vec::new();
@@ -217,7 +217,7 @@ fn has_path(value: &Value, path: &[String]) -> bool {
     }
 }
 
-/// Whether one of the layers sets this path, or one around it.
+/// Returns whether any layer sets `path` or an ancestor of it.
 fn is_covered(path: &[String], layers: &[&Layer]) -> bool {
     let mut paths = layers.iter().flat_map(|layer| &layer.paths);
     paths.any(|(outer, _)| path.starts_with(outer))

@@ -2,7 +2,7 @@
 
 use crate::twin::{Object, Value};
 
-/// Replaces the value at a path. A removal also takes the objects around it that it leaves empty.
+/// Sets or removes the value at `path`. A removal also prunes ancestors that become empty.
 pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
     let Some((name, rest)) = path.split_first() else {
         return;
@@ -25,7 +25,7 @@ pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
     object.0.extend(now.map(|value| (name.clone(), value)));
 }
 
-/// In a content, null says that a property is absent.
+/// Removes nulls recursively. In configuration content, null means that the property is absent.
 pub(super) fn without_nulls(Object(entries): Object) -> Object {
     let kept = entries.into_iter().filter_map(|(name, value)| match value {
         Value::Null => None,

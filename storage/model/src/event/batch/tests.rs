@@ -4,7 +4,7 @@ use super::*;
 use crate::event::{AuthKind, AuthMethod, AuthScope, Event, MessageSource, Origin, encode_record};
 use crate::id::{ConnectionEpoch, Generation, Identity};
 
-/// A batch of `count` events whose session sequences are 0, 1, ….
+/// Returns a batch of `count` events whose session sequences are 0, 1, ….
 fn batch(base: u64, count: u32) -> StoredBatch {
     let identity: Identity = "dev".parse().unwrap();
     let mut records = BytesMut::new();
@@ -33,7 +33,7 @@ fn sequences(records: BatchRecords) -> Vec<(u64, u64)> {
         .unwrap()
 }
 
-/// A change of these bytes is a new version of the layout, not a new expectation.
+/// Never edit these bytes: a layout change needs a new version.
 #[test]
 fn version_1_of_the_header_has_these_bytes() {
     let header = BatchHeader::new(SequenceNumber(0x0102), Timestamp(0x0304), 0x05);

@@ -1,4 +1,4 @@
-//! Writing a record; the layout is drawn in [`super`].
+//! Record encoding. See [`super`] for the layout.
 
 use bytes::{BufMut as _, BytesMut};
 
@@ -6,8 +6,7 @@ use super::{FIXED, KEY_SEPARATOR, PREFIX, VERSION, key_len};
 use crate::event::{AuthMethod, Event, MessageSource, varint};
 use crate::id::{ConnectionEpoch, Generation, Identity};
 
-/// An event's sender, as the hub has authenticated it. Kept apart from the [`Event`], so that nothing a
-/// device sends can take its place.
+/// An event's authenticated sender. Separate from the [`Event`], so that a device cannot spoof it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin<'a> {
     pub identity: &'a Identity,
@@ -16,7 +15,7 @@ pub struct Origin<'a> {
     pub source: MessageSource,
     /// 0 means no session (a one-shot HTTPS request).
     pub epoch: ConnectionEpoch,
-    /// The number of the event in its session, which makes a re-send recognisable. 0 without a session.
+    /// The event's sequence number in its session, for deduplication. 0 without a session.
     pub sequence: u64,
 }
 
@@ -66,7 +65,7 @@ pub fn encode_record(out: &mut BytesMut, origin: &Origin<'_>, event: &Event) {
     debug_assert_eq!(out.len() - start, length);
 }
 
-/// The bytes that [`encode_record`] appends.
+/// Returns the number of bytes that [`encode_record`] appends.
 fn encoded_len(identity: &Identity, event: &Event) -> usize {
     let text = |length: usize| varint::len(length as u64) + length;
     let system: usize = event

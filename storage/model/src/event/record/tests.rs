@@ -38,7 +38,7 @@ fn encoded(origin: &Origin<'_>, event: &Event) -> Bytes {
     out.freeze()
 }
 
-/// A change of these bytes is a new version of the layout, not a new expectation.
+/// Never edit these bytes: a layout change needs a new version.
 #[rustfmt::skip]
 const GOLDEN: &[u8] = &[
     66, 0, 0, 0, // length
@@ -149,7 +149,7 @@ fn damaged_headers_are_refused() {
 }
 
 #[test]
-fn damage_behind_the_header_is_found_when_the_event_is_read() {
+fn damage_after_the_header_is_found_when_the_event_is_read() {
     let damaged = |at: usize, to: u8| {
         let mut bytes = GOLDEN.to_vec();
         bytes[at] = to;
@@ -174,7 +174,7 @@ fn damage_behind_the_header_is_found_when_the_event_is_read() {
 }
 
 #[test]
-fn a_count_larger_than_the_record_sets_no_memory_aside() {
+fn an_oversized_count_is_refused_before_allocating() {
     let mut bytes = encoded(&origin(&identity("d")), &Event::default()).to_vec();
     bytes.truncate(35);
     bytes.extend([0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]);
@@ -195,7 +195,7 @@ fn a_failed_split_takes_nothing() {
 }
 
 #[test]
-fn modules_sort_behind_their_device_and_before_the_next() {
+fn modules_sort_after_their_device_and_before_the_next() {
     let mut keys =
         ["dev", "dev/a", "dev/z", "dev!", "dev1"].map(|text| identity_key(&identity(text)));
     let expected = keys.clone();
@@ -229,7 +229,7 @@ fn any_event() -> impl Strategy<Value = Event> {
 
 proptest! {
     #[test]
-    fn records_round_trip_one_behind_the_other(
+    fn records_round_trip_concatenated(
         id in "[a-z0-9$]{1,128}(/[a-z0-9$]{1,128})?",
         events in proptest::collection::vec(any_event(), 0..4),
         epoch: u64, sequence: u64, generation: u64,
@@ -262,7 +262,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_behind_a_true_length_never_panic(
+    fn arbitrary_bytes_after_a_true_length_never_panic(
         rest in proptest::collection::vec(any::<u8>(), 0..300)
     ) {
         let mut bytes = (rest.len() as u32).to_le_bytes().to_vec();

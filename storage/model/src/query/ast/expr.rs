@@ -3,13 +3,11 @@
 use super::super::like::LikePattern;
 use super::super::number::Number;
 
-/// The function of lists; read in any case.
 pub(in crate::query) const ARRAY_CONTAINS: &str = "ARRAY_CONTAINS";
 
 /// An expression over values at paths, `P`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Expr<P> {
-    /// A constant.
     Literal(Literal),
     /// The value at a path.
     Path(P),
@@ -21,9 +19,9 @@ pub enum Expr<P> {
     All(Vec<Self>),
     /// `x OR y OR …`, two or more.
     Any(Vec<Self>),
-    /// `x = y` and its like.
+    /// A comparison such as `x = y`.
     Compare(Comparison, Box<Self>, Box<Self>),
-    /// `x + y` and its like.
+    /// An arithmetic operation such as `x + y`.
     Arithmetic(Arithmetic, Box<Self>, Box<Self>),
     /// `x IN [a, b]`.
     In(Box<Self>, Vec<Literal>),
@@ -33,32 +31,25 @@ pub enum Expr<P> {
     Like(Box<Self>, LikePattern),
     /// `IS_DEFINED(path)`.
     IsDefined(P),
-    /// `IS_NUMBER(x)` and its like.
+    /// A type test such as `IS_NUMBER(x)`.
     IsOfType(TypeTest, Box<Self>),
     /// `ARRAY_CONTAINS(list, x)`.
     ArrayContains(Box<Self>, Box<Self>),
-    /// `startswith(x, y)` and its like.
+    /// A string predicate such as `startswith(x, y)`.
     Text(TextFunction, Box<Self>, Box<Self>),
 }
 
-/// A constant.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Literal {
-    /// No value at all.
     Undefined,
-    /// JSON's null.
     Null,
-    /// True or false.
     Bool(bool),
-    /// A number.
     Number(Number),
-    /// A text.
     Text(String),
-    /// A list of constants.
     Array(Vec<Literal>),
 }
 
-/// How two values are compared.
+/// A comparison operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
     Equal,
@@ -69,7 +60,7 @@ pub enum Comparison {
     GreaterOrEqual,
 }
 
-/// How two numbers become one.
+/// An arithmetic operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arithmetic {
     Add,
@@ -153,7 +144,7 @@ impl TypeTest {
         Self::Primitive,
     ];
 
-    /// As written; read in any case.
+    /// Returns the canonical name. Parsing is case-insensitive.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Null => "IS_NULL",
@@ -169,7 +160,7 @@ impl TypeTest {
 impl TextFunction {
     pub const ALL: [Self; 2] = [Self::StartsWith, Self::EndsWith];
 
-    /// As written; read in any case.
+    /// Returns the canonical name. Parsing is case-insensitive.
     pub const fn name(self) -> &'static str {
         match self {
             Self::StartsWith => "startswith",
@@ -179,7 +170,7 @@ impl TextFunction {
 }
 
 impl<P> Expr<P> {
-    /// The same expression with its paths mapped by `f`.
+    /// Returns the same expression with its paths mapped by `f`.
     pub fn map<Q>(&self, f: &mut impl FnMut(&P) -> Q) -> Expr<Q> {
         let one = |inner: &Self, f: &mut _| Box::new(inner.map(f));
         match self {

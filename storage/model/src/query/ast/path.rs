@@ -1,18 +1,18 @@
-//! Where a value stands in a row.
+//! Paths to values in a row.
 
-/// Names from the root of a row's document down; at least one.
+/// A non-empty sequence of field names, starting at the row's root.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Path {
     names: Vec<String>,
 }
 
 impl Path {
-    /// `None` without a name.
+    /// Returns `None` if `names` is empty.
     pub fn new(names: Vec<String>) -> Option<Self> {
         (!names.is_empty()).then_some(Self { names })
     }
 
-    /// The names, from the root down.
+    /// Returns the names, from the root down.
     pub fn names(&self) -> &[String] {
         &self.names
     }
@@ -21,7 +21,7 @@ impl Path {
         self.names.last().map_or("", String::as_str)
     }
 
-    /// The index of the column that a path of one name refers to.
+    /// Returns the index of the column that a path of one name refers to.
     pub(in crate::query) fn column_index(&self, columns: &[String]) -> Option<usize> {
         match self.names() {
             [name] => columns.iter().position(|column| column == name),

@@ -158,7 +158,7 @@ fn joined<P: Display>(f: &mut Formatter<'_>, terms: &[Expr<P>], between: &str) -
     Ok(())
 }
 
-/// A space behind the bracket: two brackets would begin a raw name.
+/// Writes an array with a space after `[`, because `[[` would begin a raw name.
 fn array(f: &mut Formatter<'_>, values: &[Literal]) -> Result {
     f.write_str("[ ")?;
     list(f, values)?;

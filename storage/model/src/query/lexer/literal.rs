@@ -1,18 +1,18 @@
-//! Numbers and texts.
+//! Number and string literals.
 
 use super::{Kind, LexError, Number, continues_word};
 
 /// Digits of an escape, `\uXXXX`.
 const UNICODE_DIGITS: usize = 4;
 
-/// `12`, `1.5`, `2e9` or `0x1F`; a sign is an operator.
+/// Lexes `12`, `1.5`, `2e9` or `0x1F`. A sign is a separate token.
 pub(super) fn number(text: &str) -> Result<(Kind<'static>, usize), LexError> {
     let (number, end) = match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         Some(digits) => hexadecimal(digits)?,
         None => decimal(text)?,
     };
     if text[end..].starts_with(continues_word) {
-        return Err(LexError::at(end, "a number can't go on like this"));
+        return Err(LexError::at(end, "a number cannot contain this character"));
     }
     Ok((Kind::Number(number), end))
 }
@@ -55,13 +55,13 @@ fn count(text: &str, wanted: impl Fn(u8) -> bool) -> usize {
     text.bytes().take_while(|byte| wanted(*byte)).count()
 }
 
-/// `'…'` or `"…"` with the escapes `\'`, `\"`, `\\` and `\uXXXX`. As in SQL, a doubled quote is one.
+/// Lexes `'…'` or `"…"` with the escapes `\'`, `\"`, `\\` and `\uXXXX`. As in SQL, a doubled quote is one.
 pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), LexError> {
     let mut value = String::new();
     let mut at = 1;
     loop {
         let Some(char) = text[at..].chars().next() else {
-            return Err(LexError::at(0, "this text is never closed"));
+            return Err(LexError::at(0, "unterminated string"));
         };
         if char == quote && text[at + 1..].starts_with(quote) {
             value.push(quote);
@@ -82,7 +82,7 @@ pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), Le
     }
 }
 
-/// The character that an escape stands for, and the escape's length.
+/// Returns the character that an escape stands for, and the escape's length.
 fn escape(text: &str) -> Result<(char, usize), &'static str> {
     const KNOWN: &str = "an escape must be \\', \\\", \\\\ or \\u and four hexadecimal digits";
     match text[1..].chars().next() {
@@ -93,20 +93,19 @@ fn escape(text: &str) -> Result<(char, usize), &'static str> {
             if let Some(char) = char::from_u32(u32::from(first)) {
                 return Ok((char, length));
             }
-            // One half of a character; the other must follow.
-            let second =
-                unit(&text[length..]).ok_or("the other half of this character is missing")?;
+            // A surrogate, which must be followed by the other half of its pair.
+            let second = unit(&text[length..]).ok_or("unpaired UTF-16 surrogate")?;
             char::decode_utf16([first, second])
                 .next()
                 .and_then(Result::ok)
                 .map(|char| (char, 2 * length))
-                .ok_or("the other half of this character is missing")
+                .ok_or("unpaired UTF-16 surrogate")
         }
         _ => Err(KNOWN),
     }
 }
 
-/// The sixteen bits of `\uXXXX`.
+/// Returns the sixteen bits of `\uXXXX`.
 fn unit(text: &str) -> Option<u16> {
     let digits = text.strip_prefix("\\u")?.get(..UNICODE_DIGITS)?;
     if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {

@@ -1,10 +1,10 @@
-//! Whether the parts of a query go together.
+//! Semantic checks across the clauses of a query.
 
 use super::super::ast::{Projection, Query, Select};
 use super::{Parsed, Parser};
 use crate::limits::{MAX_QUERY_COLUMNS, MAX_QUERY_KEYS};
 
-/// Where in the text parts of the tree stand, in bytes.
+/// Byte offsets of syntax nodes, for error reporting.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     pub(super) select: usize,
@@ -16,13 +16,13 @@ pub(super) struct Places {
 impl Places {
     pub(super) fn check(&self, parser: &Parser<'_>, query: Query) -> Parsed<Query> {
         let fail = |at: usize, message: String| Err(parser.error(at, message));
-        for (what, places, most) in [
+        for (what, places, limit) in [
             ("columns", &self.items, MAX_QUERY_COLUMNS),
             ("paths to group by", &self.groups, MAX_QUERY_KEYS),
             ("keys to order by", &self.orders, MAX_QUERY_KEYS),
         ] {
-            if let Some(at) = places.get(most) {
-                return fail(*at, format!("a query has at most {most} {what}"));
+            if let Some(at) = places.get(limit) {
+                return fail(*at, format!("a query has at most {limit} {what}"));
             }
         }
         let names = query.column_names();
@@ -42,7 +42,7 @@ impl Places {
             if let Projection::Path(path) = &item.projection
                 && !query.group_by.contains(path)
             {
-                let message = format!("{path} must stand in GROUP BY or in an aggregate");
+                let message = format!("{path} must appear in GROUP BY or in an aggregate");
                 return fail(*at, message);
             }
         }
@@ -57,7 +57,7 @@ impl Places {
 }
 
 impl Query {
-    /// Whether rows of the answer stand for many of the source.
+    /// Returns whether the query has aggregates or `GROUP BY`.
     pub fn is_grouped(&self) -> bool {
         let aggregates = match &self.select {
             Select::All => false,
@@ -68,8 +68,7 @@ impl Query {
         aggregates || !self.group_by.is_empty()
     }
 
-    /// Names of the columns: given ones, the last one of a path, and `$1`, `$2`… for other aggregates.
-    /// Empty for `*`.
+    /// Returns each column's alias or last path segment, or `$1`, `$2`… for unnamed aggregates. Empty for `*`.
     pub fn column_names(&self) -> Vec<String> {
         column_names(&self.select)
     }

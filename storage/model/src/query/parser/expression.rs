@@ -1,5 +1,5 @@
-//! Operators, loosest first: `OR`, `AND`, `NOT`, comparisons with `IN`, `NIN` and `LIKE`, `|`, `+ -`,
-//! `* / %`, the sign.
+//! Operators, lowest precedence first: `OR`, `AND`, `NOT`, comparisons with `IN`, `NIN` and `LIKE`, `|`, `+ -`,
+//! `* / %`, unary minus.
 
 use super::super::ast::{Arithmetic, Comparison, Expr, Literal, Path};
 use super::super::lexer::Kind;
@@ -7,7 +7,7 @@ use super::super::like::{InvalidPattern, LikePattern};
 use super::{Parsed, Parser};
 use crate::limits::MAX_QUERY_DEPTH;
 
-/// An expression, and how many expressions lie in one another in it.
+/// An expression and its nesting depth.
 pub(super) struct Nested {
     pub(super) expr: Expr<Path>,
     pub(super) depth: usize,
@@ -22,7 +22,7 @@ impl Parser<'_> {
         })
     }
 
-    /// Parses one level further down, if there may be one.
+    /// Runs `parse` one level deeper, enforcing the depth limit.
     fn deeper(&mut self, parse: impl FnOnce(&mut Self) -> Parsed<Nested>) -> Parsed<Nested> {
         if self.depth >= MAX_QUERY_DEPTH {
             return Err(self.too_deep(self.at()));
@@ -33,7 +33,7 @@ impl Parser<'_> {
         parsed
     }
 
-    /// Puts an expression around others, if they are not too deep.
+    /// Pairs `expr` with its depth, one more than `inner`, enforcing the depth limit.
     pub(super) fn around(&self, at: usize, inner: usize, expr: Expr<Path>) -> Parsed<Nested> {
         if inner >= MAX_QUERY_DEPTH {
             return Err(self.too_deep(at));
@@ -43,11 +43,11 @@ impl Parser<'_> {
     }
 
     fn too_deep(&self, at: usize) -> super::QueryError {
-        let message = format!("at most {MAX_QUERY_DEPTH} expressions can lie in one another");
+        let message = format!("at most {MAX_QUERY_DEPTH} expressions can be nested");
         self.error(at, message)
     }
 
-    /// Terms with a keyword between; a single one stays what it is.
+    /// Parses terms separated by `keyword`. A single term is returned unwrapped.
     fn chain(
         &mut self,
         keyword: &str,
@@ -131,7 +131,7 @@ impl Parser<'_> {
         self.arithmetic(&operators, Self::signed)
     }
 
-    /// Operands with operators of one rank between, from left to right.
+    /// Parses left-associative operators of one precedence level.
     fn arithmetic(
         &mut self,
         operators: &[Arithmetic],

@@ -1,4 +1,4 @@
-//! Paths, and the names that may stand in them.
+//! Parsing and validation of paths.
 //!
 //! The top-level fields of a twin are a closed list: another name is a mistake. Its letter case does not
 //! matter, as Microsoft's own examples write `SELECT DeviceId, LastActivityTime`. Names in tags and
@@ -10,7 +10,7 @@ use super::super::program::RootField;
 use super::{Parsed, Parser, Spelling};
 use crate::nearest::{Reach, nearest};
 
-/// The names at the top of a job's record.
+/// The top-level fields of a job record.
 const RECORD_FIELDS: &[&str] = &[
     "deviceId",
     "moduleId",
@@ -27,7 +27,7 @@ const RECORD_FIELDS: &[&str] = &[
     "wave",
 ];
 
-/// Names at the top of a twin that are no fields.
+/// Top-level twin names that are not a [`RootField`].
 const SECTIONS: [&str; 3] = ["tags", "properties", "configurations"];
 /// The name of the device id in the samples of the C# SDK.
 const ID: &str = "id";
@@ -35,18 +35,18 @@ const ID: &str = "id";
 /// Names as they were written.
 pub(super) struct Written {
     names: Vec<String>,
-    /// Where each begins, in bytes.
+    /// The byte offset of each name.
     at: Vec<usize>,
 }
 
 impl Parser<'_> {
-    /// A path into a twin, without the collection's name that may stand before it.
+    /// Parses a twin path, stripping an optional collection prefix.
     pub(super) fn path(&mut self) -> Parsed<Path> {
         let written = self.written_path()?;
         self.known(written)
     }
 
-    /// A path that is the name of a column or leads into a twin.
+    /// Parses a column name or a twin path.
     pub(super) fn column_or_path(&mut self, columns: &[String]) -> Parsed<Path> {
         let written = self.written_path()?;
         match written.names.as_slice() {
@@ -55,7 +55,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Notes that a name was written in another way than the hub's own.
+    /// Records the canonical spelling of a name, if it differs.
     pub(super) fn respell(&mut self, at: usize, written: &str, meant: &'static str) {
         if written != meant {
             let length = written.len();
@@ -90,7 +90,7 @@ impl Parser<'_> {
             plain.push(is_plain);
             self.next += 1;
         }
-        // Microsoft's own examples write `devices.deviceId` for that of a module.
+        // Microsoft's examples use `devices.deviceId` in module queries too.
         let collections: &[&[&'static str]] = match self.source {
             Source::Devices => &[&["devices"]],
             Source::Modules => &[&["devices", "modules"], &["devices"]],
@@ -114,16 +114,17 @@ impl Parser<'_> {
         Ok(written)
     }
 
-    /// Where the current name begins, behind the brackets of one that stands in such.
+    /// Returns the byte offset of the current name, after any `[[`.
     fn name_at(&self) -> usize {
         self.at() + 2 * usize::from(matches!(self.kind(), Kind::Raw(_)))
     }
 
-    /// The name before a path's first dot, or that of a column.
+    /// Parses a path's first segment or a column name.
     pub(super) fn first_name(&mut self) -> Parsed<String> {
         let name = match self.kind() {
             Kind::Word(word) if lexer::is_keyword(word) => {
-                let message = format!("expected a path; a name like {word} must stand in [[ ]]");
+                let message =
+                    format!("expected a path; a name like {word} must be enclosed in [[ ]]");
                 return Err(self.error(self.at(), message));
             }
             Kind::Word(word) => (*word).to_owned(),
@@ -134,7 +135,7 @@ impl Parser<'_> {
         Ok(name)
     }
 
-    /// Brings the names of closed lists into the hub's own spelling.
+    /// Validates the predefined names in a path and canonicalizes their spelling.
     fn known(&mut self, mut written: Written) -> Parsed<Path> {
         if self.any_names {
             return self.checked_path(written.names);
@@ -163,7 +164,7 @@ impl Parser<'_> {
         self.checked_path(written.names)
     }
 
-    /// Finds a name in a list, whatever its letter case, and gives it the spelling of the list.
+    /// Replaces the name at `index` with its case-insensitive match in `known`.
     fn canonicalize_name(
         &mut self,
         written: &mut Written,
@@ -183,14 +184,14 @@ impl Parser<'_> {
     }
 }
 
-/// The names of a twin's top-level fields.
+/// Returns the names of a twin's top-level fields.
 fn top() -> Vec<&'static str> {
     let fields = RootField::ALL.iter().flat_map(|field| field.paths());
     let fields = fields.copied().filter(|path| !path.contains('.'));
     fields.chain(SECTIONS).chain([ID]).collect()
 }
 
-/// The names of the members of a top-level field.
+/// Returns the subfields of a top-level field.
 fn parts(of: &str) -> Vec<&'static str> {
     let fields = RootField::ALL.iter().flat_map(|field| field.paths());
     fields
@@ -198,7 +199,7 @@ fn parts(of: &str) -> Vec<&'static str> {
         .collect()
 }
 
-/// Says that a name is not in a list, and which one of it was probably meant.
+/// Formats the error for an unknown name, with a suggestion.
 fn unknown(name: &str, known: &[&str], of: &str) -> String {
     if known.is_empty() {
         return format!("{of} has no parts");

@@ -70,7 +70,7 @@ impl Parser<'_> {
         self.around(at, depth, expr)
     }
 
-    /// Two expressions in parentheses.
+    /// Parses two expressions in parentheses.
     fn two(&mut self) -> Parsed<[Nested; 2]> {
         self.must_symbol("(")?;
         let first = self.expression()?;
@@ -80,7 +80,7 @@ impl Parser<'_> {
         Ok([first, second])
     }
 
-    /// A constant, a list of constants included.
+    /// Parses a constant, a list of constants included.
     pub(super) fn constant(&mut self) -> Parsed<Literal> {
         let negative = self.is_symbol("-") && matches!(self.kind_behind(), Some(Kind::Number(_)));
         self.next += usize::from(negative);
@@ -103,7 +103,7 @@ impl Parser<'_> {
 
     fn nested_array(&mut self) -> Parsed<Literal> {
         if self.depth >= MAX_QUERY_DEPTH {
-            let message = format!("at most {MAX_QUERY_DEPTH} lists can lie in one another");
+            let message = format!("at most {MAX_QUERY_DEPTH} lists can be nested");
             return Err(self.error(self.at(), message));
         }
         self.depth += 1;
@@ -125,10 +125,10 @@ fn constant_word(word: &str) -> Option<Literal> {
     .map(|(_, literal)| literal)
 }
 
-/// Says why a call can't be; names the function that was meant.
+/// Formats the error for an unknown or misplaced function, with a suggestion.
 fn unknown(name: &str) -> String {
     if aggregate_function(name).is_some() {
-        return format!("{name} can stand behind SELECT only");
+        return format!("{name} is allowed only in the SELECT clause");
     }
     let plain = |name: &str| name.replace('_', "").to_ascii_lowercase();
     let known = TextFunction::ALL

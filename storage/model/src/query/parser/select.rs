@@ -1,4 +1,4 @@
-//! The clauses around the condition.
+//! Parsing of `SELECT`, `FROM`, `GROUP BY` and `ORDER BY`.
 
 use super::super::ast::{
     Aggregate, AggregateFunction, Item, OrderKey, Path, Projection, Query, Select, Source,
@@ -121,7 +121,7 @@ impl Parser<'_> {
         self.expected("modules or jobs")
     }
 
-    /// A collection's name, in any letter case.
+    /// Consumes the next token if it is `name`, ignoring case.
     fn take_name(&mut self, name: &'static str) -> bool {
         let Kind::Word(word) = *self.kind() else {
             return false;
@@ -148,7 +148,7 @@ impl Parser<'_> {
     }
 }
 
-/// The aggregate function that a word names.
+/// Returns the aggregate function that a word names.
 pub(super) fn aggregate_function(word: &str) -> Option<AggregateFunction> {
     AggregateFunction::ALL
         .into_iter()

@@ -1,4 +1,4 @@
-//! From the tree to the program.
+//! Compiles a syntax tree into a program.
 
 use std::collections::HashMap;
 
@@ -8,16 +8,14 @@ use crate::query::error::QueryError;
 use crate::query::list;
 
 impl Program {
-    /// Compiles the target condition of a job or configuration: what follows `WHERE`, or `*` for all. It is about twins
-    /// of `source`, unless it begins with `FROM devices.modules`.
+    /// Parses and compiles a target condition. See [`Query::parse_condition`].
     ///
     /// # Errors
-    /// As [`Query::parse`].
+    /// Same as [`Query::parse`].
     pub fn of_condition(text: &str, source: Source) -> Result<Self, QueryError> {
         Query::parse_condition(text, source).map(|query| Self::compile(&query))
     }
 
-    /// Makes a parsed query ready.
     pub fn compile(query: &Query) -> Self {
         let mut lookups = Slots {
             source: query.source,
@@ -47,7 +45,7 @@ impl Program {
     }
 }
 
-/// Every distinct lookup once.
+/// Assigns one slot to each distinct lookup.
 #[derive(Debug)]
 struct Slots {
     source: Source,
@@ -113,7 +111,7 @@ fn output(query: &Query, names: &[String], slots: &mut Slots) -> Output {
     }
 }
 
-/// A key of the order means a column of that name, if there is one, else a path.
+/// Compiles `ORDER BY`. A column name takes precedence over a path.
 fn order(query: &Query, names: &[String], output: &Output, slots: &mut Slots) -> Vec<SortKey> {
     let keys = query.order_by.iter().map(|key| {
         let named = key.path.column_index(names);
@@ -139,7 +137,7 @@ fn order(query: &Query, names: &[String], output: &Output, slots: &mut Slots) ->
     keys.collect()
 }
 
-/// Equalities that every row of the answer keeps.
+/// Returns the equalities that every matching row satisfies.
 fn equalities(filter: &Expr<Slot>) -> Vec<Equality> {
     match filter {
         Expr::All(terms) => terms.iter().flat_map(equalities).collect(),
@@ -157,7 +155,7 @@ fn equalities(filter: &Expr<Slot>) -> Vec<Equality> {
     }
 }
 
-/// Other values than primitives equal nothing.
+/// Builds an equality, dropping non-primitives, which never compare equal.
 fn equality(slot: Slot, values: &[Literal]) -> Equality {
     let primitive = |value: &&Literal| !matches!(value, Literal::Undefined | Literal::Array(_));
     Equality {

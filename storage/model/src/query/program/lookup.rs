@@ -13,7 +13,7 @@ pub enum Lookup {
     Reported(Vec<String>),
     /// A field of the identity.
     Field(RootField),
-    /// No twin has that.
+    /// A path that is always undefined.
     Nothing,
     /// `configurations` or a path below it.
     Configurations(Vec<String>),
@@ -34,7 +34,7 @@ macro_rules! root_fields {
         impl RootField {
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
-            /// How queries name it; some have several names.
+            /// Returns the field's path in queries, followed by any aliases.
             pub const fn paths(self) -> &'static [&'static str] {
                 match self {
                     $(Self::$variant => &[$($path),+],)*
@@ -58,15 +58,12 @@ root_fields! {
     LastActivityTime = "lastActivityTime";
     CloudToDeviceMessageCount = "cloudToDeviceMessageCount";
     AuthenticationType = "authenticationType";
-    /// The object.
     X509Thumbprint = "x509Thumbprint";
     PrimaryThumbprint = "x509Thumbprint.primaryThumbprint";
     SecondaryThumbprint = "x509Thumbprint.secondaryThumbprint";
-    /// The object.
     Capabilities = "capabilities";
     IotEdge = "capabilities.iotEdge";
     DeviceScope = "deviceScope";
-    /// The list.
     ParentScopes = "parentScopes";
     ModelId = "modelId";
     /// The object with both sections.
@@ -93,7 +90,7 @@ impl Lookup {
         }
     }
 
-    /// Whether it is a property, which a new twin does not have. System members such as `$version` are not
+    /// Returns whether it is a property, which a new twin does not have. System members such as `$version` are not
     /// properties.
     pub fn is_property(&self) -> bool {
         match self {

@@ -7,7 +7,7 @@ use crate::query::{
     OrderKey, Path, Projection, Query, Select, Source, TextFunction, TypeTest,
 };
 
-/// Few names, so that trees and documents meet; some that need brackets.
+/// Generates names from a small set, so that queries hit document fields. Some need brackets.
 pub(super) fn name() -> impl Strategy<Value = String> {
     prop::sample::select(vec![
         "a",
@@ -148,7 +148,7 @@ fn order(paths: BoxedStrategy<Path>) -> impl Strategy<Value = Vec<OrderKey>> {
     prop::collection::vec(key, 0..3)
 }
 
-/// Queries whose parts go together.
+/// Generates valid queries.
 pub(super) fn query() -> impl Strategy<Value = Query> {
     let plain = (
         prop_oneof![Just(Select::All).boxed(), items(None).boxed()],

@@ -1,4 +1,4 @@
-//! Texts and the trees that they are.
+//! Parsing and compilation of valid queries.
 
 use proptest::prelude::*;
 
@@ -53,7 +53,7 @@ fn the_examples_of_the_documentation_are_understood() {
 }
 
 #[test]
-fn known_names_are_read_in_any_letter_case_and_told_to_other_nodes_in_the_hubs_own() {
+fn known_names_are_case_insensitive_and_canonicalized() {
     let written = "SELECT DeviceID, devices.Tags.Site AS S FROM Devices \
                    WHERE ID = '\u{e4}Id' AND Properties.REPORTED.Level > 1 ORDER BY S, LastActivityTime";
     let own = "SELECT deviceId, devices.tags.Site AS S FROM devices \
@@ -174,7 +174,7 @@ fn a_program_numbers_paths_and_knows_what_must_be_equal() {
 }
 
 #[test]
-fn an_alternative_is_no_equality() {
+fn a_disjunction_yields_no_equality() {
     for text in [
         "a = 1 OR b = 2",
         "NOT a = 1",

@@ -147,7 +147,7 @@ fn same(value: &Value<'_>, json: Option<&Json>) -> bool {
     match (value, json) {
         (Value::Undefined, None) | (Value::Null, Some(Json::Null)) => true,
         (Value::Bool(one), Some(Json::Bool(two))) => one == two,
-        // Whole numbers are exact, and the reference counts in floating-point ones.
+        // Allow rounding error: the reference uses floating point even for integers.
         (Value::Number(one), Some(Json::Number(two))) => {
             let (one, two) = (one.as_f64(), two.as_f64().unwrap());
             one == two || (one - two).abs() <= 1e-9 * one.abs()

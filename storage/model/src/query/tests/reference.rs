@@ -1,10 +1,10 @@
-//! The meaning of expressions, written down a second time: over JSON values, with truths as numbers.
+//! A reference evaluator over JSON values.
 
 use serde_json::Value;
 
 use crate::query::{Arithmetic, Comparison, Expr, Literal, Number, Path, TextFunction, TypeTest};
 
-/// The value of an expression; `None` is undefined.
+/// Returns the value of an expression; `None` is undefined.
 pub(super) fn meaning(expr: &Expr<Path>, document: &Value) -> Option<Value> {
     let of = |inner: &Expr<Path>| meaning(inner, document);
     match expr {
@@ -141,7 +141,7 @@ fn among(value: &Value, list: &[Literal]) -> Option<bool> {
     )
 }
 
-/// Each character, and whether it stands for itself.
+/// Returns each character and whether it is a literal.
 fn marked(pattern: &str, escape: Option<char>) -> Vec<(char, bool)> {
     let mut chars = pattern.chars();
     let mut out = Vec::new();

@@ -12,7 +12,7 @@ fn refused(text: &str) -> QueryError {
 
 #[test]
 fn errors_point_at_the_offending_character() {
-    // `^` marks it; it is not part of the query.
+    // `^` marks the error position and is removed before parsing.
     for (marked, message) in [
         ("^", "expected SELECT, found the end"),
         ("^INSERT", "expected SELECT, found INSERT"),
@@ -35,7 +35,7 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT * FROM devices WHERE tags.^1st = 2",
-            "a number can't go on like this",
+            "a number cannot contain this character",
         ),
         (
             "SELECT * FROM devices WHERE tags.^1 = 2",
@@ -43,7 +43,7 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT * FROM devices WHERE a = ^'open",
-            "this text is never closed",
+            "unterminated string",
         ),
         (
             "SELECT * FROM devices WHERE a = 'x^\\n'",
@@ -51,19 +51,16 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT * FROM devices WHERE a = '^\\ud800x'",
-            "the other half of this character is missing",
+            "unpaired UTF-16 surrogate",
         ),
-        (
-            "SELECT * FROM devices WHERE a ^; b",
-            "this character means nothing here",
-        ),
+        ("SELECT * FROM devices WHERE a ^; b", "unexpected character"),
         (
             "SELECT * FROM devices WHERE tags.^[[a = 1",
             "this [[ is never closed by ]]",
         ),
         (
             "SELECT * FROM devices WHERE tags.[[^]] = 1",
-            "a name must stand between [[ and ]]",
+            "expected a name between [[ and ]]",
         ),
         (
             "SELECT * FROM devices WHERE a = ^1e999",
@@ -87,7 +84,7 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT * FROM devices WHERE ^group = 1",
-            "expected a path; a name like group must stand in [[ ]]",
+            "expected a path; a name like group must be enclosed in [[ ]]",
         ),
         (
             "SELECT * FROM devices WHERE ^STARTS_WITH(a, 'b')",
@@ -99,7 +96,7 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT * FROM devices WHERE ^COUNT() > 1",
-            "COUNT can stand behind SELECT only",
+            "COUNT is allowed only in the SELECT clause",
         ),
         (
             "SELECT * FROM devices WHERE is_defined(^1)",
@@ -131,7 +128,7 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT ^tags.a, COUNT() FROM devices",
-            "tags.a must stand in GROUP BY or in an aggregate",
+            "tags.a must appear in GROUP BY or in an aggregate",
         ),
         (
             "SELECT ^* FROM devices GROUP BY tags.a",
@@ -146,7 +143,7 @@ fn errors_point_at_the_offending_character() {
         let error = refused(&text);
         assert_eq!(error.message, message, "{marked}");
         let at = marked[..marked.find('^').unwrap_or(0)].chars().count();
-        // A mistake in a number is told where the number goes wrong.
+        // An error in a number points at the offending character.
         let behind = if message.starts_with("a number") {
             1
         } else {
@@ -211,7 +208,7 @@ fn a_name_that_no_twin_has_is_refused_with_the_one_that_was_meant() {
 }
 
 #[test]
-fn a_query_of_as_many_characters_as_it_may_have_is_read_and_one_more_is_refused() {
+fn the_query_length_limit_is_enforced() {
     let query = |length: usize| {
         let start = "SELECT * FROM devices WHERE tags.a = '";
         format!("{start}{}'", "\u{e4}".repeat(length - start.len() - 1))
@@ -223,7 +220,7 @@ fn a_query_of_as_many_characters_as_it_may_have_is_read_and_one_more_is_refused(
 }
 
 #[test]
-fn expressions_lie_in_one_another_as_deep_as_they_may_and_no_deeper() {
+fn the_nesting_depth_limit_is_enforced() {
     let wrapped = |open: &str, close: &str, levels: usize| {
         let (open, close) = (open.repeat(levels), close.repeat(levels));
         format!("SELECT * FROM devices WHERE {open}a{close}")
@@ -233,10 +230,7 @@ fn expressions_lie_in_one_another_as_deep_as_they_may_and_no_deeper() {
     assert!(Query::parse_any_names(&wrapped("NOT ", "", MAX_QUERY_DEPTH - 1)).is_ok());
     for (open, close) in [("(", ")"), ("NOT ", ""), ("- ", ""), ("is_null(", ")")] {
         let error = refused(&wrapped(open, close, MAX_QUERY_DEPTH));
-        assert_eq!(
-            error.message,
-            "at most 64 expressions can lie in one another"
-        );
+        assert_eq!(error.message, "at most 64 expressions can be nested");
     }
     let chain = |terms: usize| wrapped("1 + ", "", terms);
     assert!(Query::parse_any_names(&chain(MAX_QUERY_DEPTH - 1)).is_ok());

@@ -11,7 +11,7 @@ use super::expression::{Expression, Operator, Step};
 use super::value::Value;
 
 impl Expression {
-    /// Each text that is read or made takes its bytes from `budget`. Nothing is computed once that is zero.
+    /// Evaluates the expression, charging each string read or built to `budget`. Undefined once that is exhausted.
     pub(super) fn evaluate<'a>(
         &'a self,
         subject: &'a impl Subject,
@@ -68,7 +68,7 @@ impl Expression {
     }
 }
 
-/// The value at the end of a path. With `any_case`, the exact spelling of a name goes first.
+/// Returns the value at `path`. With `any_case`, falls back to case-insensitive matching.
 pub(super) fn follow<'j>(root: &'j Json, path: &[Step], any_case: bool) -> Option<&'j Json> {
     path.iter().try_fold(root, |value, step| match step {
         Step::Index(index) => value.get(index),
@@ -80,7 +80,7 @@ pub(super) fn follow<'j>(root: &'j Json, path: &[Step], any_case: bool) -> Optio
 }
 
 impl Operator {
-    /// Whether the left operand is the result, whatever the right one is.
+    /// Returns whether the left operand is the result, whatever the right one is.
     fn is_decided_by(self, left: &Value<'_>) -> bool {
         match self {
             Self::Coalesce => *left != Value::Undefined,

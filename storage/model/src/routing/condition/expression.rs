@@ -50,7 +50,7 @@ pub(super) enum Operator {
 impl Operator {
     /// The precedence of `NOT`, which stands between `AND` and `=` as in SQL.
     pub(super) const NOT: u8 = 3;
-    /// The precedence of a sign.
+    /// The precedence of unary `+` and `-`.
     pub(super) const SIGN: u8 = 8;
 
     /// Higher binds tighter.
@@ -66,7 +66,7 @@ impl Operator {
         }
     }
 
-    /// The type of both operands and of the result; none for comparisons and `??`.
+    /// Returns the type of both operands and of the result; `None` for comparisons and `??`.
     pub(super) fn operand_type(self) -> Option<Type> {
         match self {
             Self::Or | Self::And => Some(Type::Bool),

@@ -15,7 +15,7 @@ enum Kind {
     Math(fn(f64) -> f64),
     Power,
     AsNumber,
-    /// Tells something of any value, and is never undefined.
+    /// Accepts any value and never returns undefined.
     Predicate(fn(&Value<'_>) -> bool),
     OfText(fn(&str) -> Value<'static>),
     OfTwoTexts(fn(&str, &str) -> Value<'static>),
@@ -75,7 +75,7 @@ impl Function {
             })
     }
 
-    /// The type of the argument at this place.
+    /// Returns the type of the parameter at this index.
     pub(super) fn parameter(&self, place: usize) -> Type {
         match self.kind {
             Kind::Math(_) | Kind::Power => Type::Number,
@@ -99,7 +99,7 @@ impl Function {
         }
     }
 
-    /// None is undefined.
+    /// Calls the function. `None` means undefined.
     pub(super) fn apply<'a>(&self, arguments: &[Value<'a>]) -> Option<Value<'a>> {
         use Value::{Number, Text};
         Some(match (&self.kind, arguments) {

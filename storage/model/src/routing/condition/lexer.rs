@@ -1,6 +1,6 @@
 //! Splits a condition into tokens.
 //!
-//! A name may hold almost any character, so `a-1` is a name and arithmetic needs blanks.
+//! Names may contain almost any character, so `a-1` is a name and arithmetic operators need spaces.
 
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ pub(super) enum Token<'t> {
 /// A token with its range of bytes.
 pub(super) type Spanned<'t> = (Token<'t>, Range<usize>);
 
-/// Longer ones first.
+/// Ordered longest first, for greedy matching.
 const OPERATORS: &[(&str, Operator)] = &[
     ("??", Operator::Coalesce),
     ("||", Operator::Concatenate),
@@ -40,7 +40,7 @@ const OPERATORS: &[(&str, Operator)] = &[
     ("%", Operator::Remainder),
 ];
 const NOT_IN_NAMES: &str = "()<>@,;:\\\"'/[]?={}‘’“”„";
-/// What other languages write, and what this one has instead.
+/// Operators from other languages and their equivalents, for error hints.
 const FOREIGN: &[(&str, &str)] = &[("==", "="), ("&&", "AND")];
 
 pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Fault> {
@@ -63,13 +63,16 @@ pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Fault> {
     Ok(tokens)
 }
 
-/// The token at the front of `rest`, with its length.
+/// Returns the token at the front of `rest`, with its length.
 fn token(rest: &str, first: char) -> Result<(Token<'_>, usize), Fault> {
     if let Some((wrong, right)) = FOREIGN.iter().find(|(wrong, _)| rest.starts_with(wrong)) {
         return Err(Fault(format!("write {right} for {wrong}"), 0..wrong.len()));
     }
-    if let Some((sign, operator)) = OPERATORS.iter().find(|(sign, _)| rest.starts_with(sign)) {
-        return Ok((Token::Operator(*operator), sign.len()));
+    if let Some((symbol, operator)) = OPERATORS
+        .iter()
+        .find(|(symbol, _)| rest.starts_with(symbol))
+    {
+        return Ok((Token::Operator(*operator), symbol.len()));
     }
     let refuse = |message: String| Err(Fault(message, 0..first.len_utf8()));
     match first {
@@ -89,7 +92,7 @@ fn word(rest: &str) -> (Token<'_>, usize) {
             || NOT_IN_NAMES.contains(*character)
             || ["!=", "||"]
                 .iter()
-                .any(|sign| rest[*at..].starts_with(sign))
+                .any(|symbol| rest[*at..].starts_with(symbol))
     };
     let length = rest
         .char_indices()
@@ -116,7 +119,7 @@ fn number(word: &str) -> Option<f64> {
 }
 
 fn quoted(rest: &str, quote: char) -> Result<(Token<'_>, usize), Fault> {
-    // As UTF-16, because two escapes may make one character.
+    // Collect UTF-16, because two escapes may form a surrogate pair.
     let mut units = Vec::new();
     let mut characters = rest.char_indices().skip(1);
     while let Some((at, character)) = characters.next() {

@@ -10,7 +10,7 @@ use super::{Condition, Fault};
 use crate::limits::MAX_CONDITION_DEPTH;
 
 const RESERVED: [&str; 4] = ["select", "from", "where", "into"];
-/// Operators of SQL that this language lacks, with what to write.
+/// Unsupported SQL operators, with hints.
 const MISSING: [(&str, &str); 3] = [
     ("in", "write a = 'x' OR a = 'y'"),
     ("like", "use starts_with, ends_with or contains"),
@@ -20,7 +20,7 @@ const MISSING: [(&str, &str); 3] = [
 struct Parser<'p> {
     text: &'p str,
     rest: &'p [Spanned<'p>],
-    /// Where the last token that was taken ends.
+    /// The end offset of the last consumed token.
     end: usize,
     depth: usize,
     reads_twin: bool,
@@ -69,18 +69,18 @@ impl<'p> Parser<'p> {
         self.rest = self.rest.get(1..).unwrap_or_default();
     }
 
-    fn accept(&mut self, sign: char) -> bool {
-        let found = self.peek() == Some(&Token::Punctuation(sign));
+    fn accept(&mut self, symbol: char) -> bool {
+        let found = self.peek() == Some(&Token::Punctuation(symbol));
         if found {
             self.advance();
         }
         found
     }
 
-    fn require(&mut self, sign: char) -> Result<(), Fault> {
-        match self.accept(sign) {
+    fn require(&mut self, symbol: char) -> Result<(), Fault> {
+        match self.accept(symbol) {
             true => Ok(()),
-            false => Err(self.expected(&sign.to_string())),
+            false => Err(self.expected(&symbol.to_string())),
         }
     }
 
@@ -97,12 +97,12 @@ impl<'p> Parser<'p> {
         Fault(message, self.next_range())
     }
 
-    /// An operand, and all operators behind it of at least this precedence.
-    fn binary(&mut self, loosest: u8) -> Result<Typed, Fault> {
+    /// Parses an operand and all following operators of at least the given precedence.
+    fn binary(&mut self, min_precedence: u8) -> Result<Typed, Fault> {
         let Typed(first, mut type_so_far, Range { start, .. }) = self.unary()?;
         let mut links = Vec::new();
         while let Some(Token::Operator(operator)) = self.peek()
-            && operator.precedence() >= loosest
+            && operator.precedence() >= min_precedence
         {
             let left = start..self.end;
             self.advance();
@@ -154,7 +154,7 @@ impl<'p> Parser<'p> {
         Ok(Typed(expression, own_type, range.start..self.end))
     }
 
-    /// The operand behind the next token.
+    /// Consumes a prefix operator and parses its operand.
     fn prefixed(&mut self, precedence: u8, wanted: Type) -> Result<Expression, Fault> {
         self.advance();
         let Typed(operand, found, range) = self.binary(precedence)?;
@@ -191,7 +191,7 @@ impl<'p> Parser<'p> {
         Ok((Expression::Constant(value), own_type))
     }
 
-    /// The rest of `{$name}`.
+    /// Parses the rest of `{$name}`.
     fn system_property(&mut self) -> Result<(Expression, Type), Fault> {
         let name = match self.peek() {
             Some(Token::Word(word)) => word.strip_prefix('$'),
@@ -204,7 +204,7 @@ impl<'p> Parser<'p> {
         Ok((Expression::System(name.to_owned()), Type::Text))
     }
 
-    /// A call, a path or a property.
+    /// Parses a call, a path or a property.
     fn named(&mut self, word: &str) -> Result<(Expression, Type), Fault> {
         let range = self.next_range();
         self.advance();
@@ -239,14 +239,14 @@ impl<'p> Parser<'p> {
         Ok((expression, Type::Text))
     }
 
-    /// `members` is `.a.b` or empty; indexes and further members may follow.
+    /// Parses a path that starts with `members` (`.a.b` or empty), followed by any indexes and fields.
     fn path(&mut self, members: &str, start: usize) -> Result<Vec<Step>, Fault> {
         let (mut path, mut members) = (Vec::new(), members);
         loop {
             for name in members.split('.').skip(1) {
                 if name.is_empty() {
                     return Err(Fault(
-                        "a name is missing behind a dot".into(),
+                        "a name is missing after a dot".into(),
                         start..self.end,
                     ));
                 }
@@ -273,7 +273,7 @@ impl<'p> Parser<'p> {
         }
     }
 
-    /// The rest of a call, behind its `(`.
+    /// Parses a call after its `(`.
     fn call(&mut self, name: &str, range: Range<usize>) -> Result<(Expression, Type), Fault> {
         let function = Function::named(name).map_err(|message| Fault(message, range.clone()))?;
         let mut arguments = Vec::new();

@@ -20,7 +20,7 @@ pub(super) enum Value<'a> {
     Object,
 }
 
-/// What is known of a value when a condition is saved.
+/// The static type of an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Type {
     Any,
@@ -52,7 +52,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Undefined unless both are text, and short enough together.
+    /// Concatenates two strings. Undefined for other types, or if the result would be too long.
     pub(super) fn concatenate(self, other: &Self) -> Self {
         match (self, other) {
             (Self::Text(one), Self::Text(other))

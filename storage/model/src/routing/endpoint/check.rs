@@ -1,4 +1,4 @@
-//! The checks of an endpoint that hold for every kind. Those of one protocol stand with its sink.
+//! Endpoint validation common to all kinds. Protocol-specific checks are in each sink.
 
 use percent_encoding::percent_decode_str;
 
@@ -7,7 +7,7 @@ use crate::routing::secret::Secret;
 use crate::text::tidy;
 
 impl Endpoint {
-    /// Removes what was copied along with addresses, and moves credentials out of the URL.
+    /// Strips copy-and-paste artifacts from addresses, and moves credentials out of the URL.
     pub(in crate::routing) fn normalize(&mut self) {
         if let Some(text) = &mut self.connection_string {
             *text = Secret::new(tidy(text.expose()));

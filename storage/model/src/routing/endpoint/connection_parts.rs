@@ -8,7 +8,7 @@ use crate::routing::secret::Secret;
 pub struct ConnectionParts<'e>(Option<&'e Secret>);
 
 impl<'e> ConnectionParts<'e> {
-    /// The parts that are no secrets.
+    /// The parts that are not secret.
     pub(super) const PUBLIC: [&'static str; 11] = [
         "Endpoint",
         "EntityPath",
@@ -27,13 +27,13 @@ impl<'e> ConnectionParts<'e> {
         Self(endpoint.connection_string.as_ref())
     }
 
-    /// Names are compared without case.
+    /// Looks up a part by name, ignoring case.
     pub fn get(self, name: &str) -> Option<&'e str> {
         Self::find(self.0?.expose(), ';', name)
     }
 
     /// # Errors
-    /// The part is missing.
+    /// Fails if the part is missing.
     pub fn require(self, name: &str) -> Result<&'e str, String> {
         self.get(name)
             .ok_or_else(|| format!("connectionString has no {name}"))

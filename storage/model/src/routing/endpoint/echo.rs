@@ -1,20 +1,20 @@
-//! Finds a secret that a server repeats in its answer, however it escapes it.
+//! Masks secrets that a server echoes in its response, possibly escaped.
 
 use crate::routing::secret::MASK;
 
-/// A shorter text is too likely to stand in a message by chance.
-const SHORTEST_SECRET: usize = 4;
-/// A proxy may quote, in JSON or HTML, what the server behind it has escaped.
-const MOST_LAYERS: usize = 2;
+/// Shorter secrets are not masked: they would too often match by chance.
+const MIN_SECRET_BYTES: usize = 4;
+/// Two, because a proxy may re-escape its upstream's response as JSON or HTML.
+const MAX_ESCAPE_LAYERS: usize = 2;
 /// The bytes of `\ud83d\udd11`, if each were escaped once more.
-const LONGEST_ESCAPE: usize = 36;
+const MAX_ESCAPE_BYTES: usize = 36;
 /// The characters with which an escape begins.
 const ESCAPE_STARTS: &str = "%\\&+ ";
 
-/// Masks a secret as it is, and as URLs, JSON and HTML spell it, also one inside the other. A text that ends with `…`
-/// was cut, and the beginning of the secret is masked there, too.
+/// Masks `secret` in plain form and under URL, JSON or HTML escaping, including nested escaping. If `text` was
+/// truncated (ends with `…`), also masks a prefix of the secret at its end.
 pub(super) fn mask(text: &str, secret: &str) -> String {
-    if secret.len() < SHORTEST_SECRET {
+    if secret.len() < MIN_SECRET_BYTES {
         return text.to_owned();
     }
     // A secret may itself look as if it had escapes.
@@ -22,7 +22,7 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
     let (mut masked, mut rest) = (String::new(), text.as_str());
     while let Some(first) = rest.chars().next() {
         let may_begin = secret.starts_with(first) || ESCAPE_STARTS.contains(first);
-        let layers = (1..=MOST_LAYERS).filter(|_| may_begin);
+        let layers = (1..=MAX_ESCAPE_LAYERS).filter(|_| may_begin);
         let echoes = layers.filter_map(|layers| strip_echo(rest, secret, layers));
         if let Some(behind) = echoes.min_by_key(|behind| behind.len()) {
             masked.push_str(MASK);
@@ -39,22 +39,22 @@ fn strip_echo<'t>(mut text: &'t str, secret: &str, layers: usize) -> Option<&'t 
     for (found, wanted) in secret.char_indices() {
         let Some(rest) = strip_character(text, wanted, layers) else {
             let torn = text.strip_suffix('…')?;
-            let may_be_escape = torn.len() < LONGEST_ESCAPE && !torn.contains(' ');
-            return (found >= SHORTEST_SECRET && may_be_escape).then_some("…");
+            let may_be_escape = torn.len() < MAX_ESCAPE_BYTES && !torn.contains(' ');
+            return (found >= MIN_SECRET_BYTES && may_be_escape).then_some("…");
         };
         text = rest;
     }
     Some(text)
 }
 
-/// A character, or an escape of it whose own characters have one layer of escapes less.
+/// Strips `wanted` from the start of `text`, allowing up to `layers` levels of escaping.
 fn strip_character(text: &str, wanted: char, layers: usize) -> Option<&str> {
     let Some(inner) = layers.checked_sub(1) else {
         return text.strip_prefix(wanted);
     };
     let named: &[&str] = match wanted {
         ' ' => &["+"],
-        // As a server reads it in a query.
+        // Servers decode `+` in a query string as a space.
         '+' => &[" "],
         '/' => &[r"\/"],
         '\\' => &[r"\\"],
@@ -93,7 +93,7 @@ fn strip_hex<'t>(
     })
 }
 
-/// `&#43;` or `&#x2B;`
+/// Strips an HTML character reference such as `&#43;` or `&#x2B;`.
 fn strip_reference(text: &str, wanted: char, layers: usize) -> Option<&str> {
     let text = strip_word(text, "&#", layers)?;
     let (number, rest) = text.split_at(text.find(|one: char| !one.is_ascii_alphanumeric())?);
@@ -117,7 +117,7 @@ mod tests {
         r#"a\/b\u002B \"\u00fc\"\u0026\ud83d\udd11\u003d"#,
         "a&#x2F;b&#43; &quot;ü&#34;&amp;🔑&#61;",
     ];
-    /// Read as a query, or escaped twice.
+    /// The secret decoded as a query string, or escaped twice.
     const SECOND_HAND: [&str; 6] = [
         "a/b  \"ü\"&🔑=",
         "a%252Fb%252B%2520%2522%25C3%25BC%2522%2526%25F0%259F%2594%2591%253D",
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn the_beginning_of_a_secret_is_masked_wherever_an_answer_was_cut() {
-        // With the bytes that spell the first four characters where no blank or quote follows them.
+        // Pair each echo with the encoded length of its first four characters, used if it has no space or quote.
         let echoes = ECHOES.map(|echo| (echo, 8)).into_iter();
         for (echo, four) in echoes.chain(SECOND_HAND.map(|echo| (echo, 16))) {
             let cuts = echo.char_indices().map(|(at, _)| at);

@@ -1,4 +1,4 @@
-//! The settings of an endpoint that writes files, and the names of these.
+//! Settings and file names of endpoints that write files.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const TOKENS: [&str; 7] = [
     "{HH}",
     "{mm}",
 ];
-/// IoT Hub begins at 60 s and 10 MiB.
+/// IoT Hub's minimums are 60 s and 10 MiB.
 const SECONDS: RangeInclusive<u64> = 1..=720;
 const CHUNK_BYTES: RangeInclusive<u64> = 1 << 20..=500 << 20;
 
@@ -34,7 +34,7 @@ pub enum Encoding {
     Json,
 }
 
-/// With IoT Hub's defaults for what an endpoint leaves out.
+/// An endpoint's file settings, with IoT Hub's defaults applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileSettings {
     pub encoding: Encoding,
@@ -56,8 +56,8 @@ impl FileSettings {
         }
     }
 
-    /// The format's tokens are replaced by the time of the file's first event, in UTC. That event's number stands
-    /// before the extension, so that the files of one minute differ and sort.
+    /// Expands the name format with the UTC time of the file's first event. That event's sequence number is inserted
+    /// before the extension, so that files of the same minute are distinct and sort in order.
     pub fn file_name(&self, hub: &str, partition: PartitionId, seal: &Seal) -> String {
         let (time, partition) = (
             seal.first_enqueued_at.to_iso(),
@@ -107,7 +107,8 @@ impl FileSettings {
         let rest = TOKENS.iter().fold(self.name_format.clone(), |rest, token| {
             rest.replace(token, "x")
         });
-        let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "-._=/".contains(sign);
+        let is_allowed =
+            |character: char| character.is_ascii_alphanumeric() || "-._=/".contains(character);
         if !rest.chars().all(is_allowed)
             || rest.split('/').any(|part| ["", ".", ".."].contains(&part))
         {

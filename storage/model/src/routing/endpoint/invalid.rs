@@ -6,7 +6,7 @@ use super::EndpointKind;
 use crate::routing::secret::MASK;
 use crate::time::Timestamp;
 
-/// It never holds a secret.
+/// An endpoint validation error. Never contains a secret.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::routing) enum InvalidEndpoint {
     #[error("this hub has no managed identity: authenticationType must be keyBased")]

@@ -1,8 +1,8 @@
-//! The kinds of endpoints, and the members of each.
+//! Endpoint kinds and their fields.
 
 use serde::{Deserialize, Serialize};
 
-/// Named as its list in the document.
+/// An endpoint kind, named after its list in the routing document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EndpointKind {
@@ -22,14 +22,14 @@ pub enum EndpointKind {
 
 type Names = &'static [&'static str];
 
-/// The URL schemes and the members that a kind has.
+/// The URL schemes and fields that a kind accepts.
 pub(super) struct Shape {
     pub(super) schemes: Names,
     pub(super) required: Names,
     optional: Names,
 }
 
-const OF_ALL: Names = &[
+const COMMON_FIELDS: Names = &[
     "caCertificate",
     "clientCertificate",
     "clientKey",
@@ -37,7 +37,7 @@ const OF_ALL: Names = &[
     "startAt",
     "isPaused",
 ];
-const OF_FILES: Names = &[
+const FILE_FIELDS: Names = &[
     "encoding",
     "fileNameFormat",
     "batchFrequencyInSeconds",
@@ -122,11 +122,15 @@ impl EndpointKind {
         }
     }
 
-    /// All members that an endpoint of this kind may have, besides its name.
+    /// Returns the fields that this kind accepts, besides `name`.
     pub(super) fn members(self) -> impl Iterator<Item = &'static str> {
         let shape = self.shape();
-        let of_files = if self.writes_files() { OF_FILES } else { &[] };
-        let lists = [shape.required, shape.optional, of_files, OF_ALL];
+        let of_files = if self.writes_files() {
+            FILE_FIELDS
+        } else {
+            &[]
+        };
+        let lists = [shape.required, shape.optional, of_files, COMMON_FIELDS];
         lists.into_iter().flatten().copied()
     }
 }

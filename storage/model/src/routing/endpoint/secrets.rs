@@ -1,4 +1,4 @@
-//! Masks the secrets of an endpoint in answers, and puts them back where a request repeats the mask.
+//! Masks an endpoint's secrets in responses, and restores them when a request sends the mask back.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -12,7 +12,7 @@ use super::{ConnectionParts, Endpoint, InvalidEndpoint, echo};
 use crate::routing::lane::shorten;
 use crate::routing::secret::{MASK, Secret};
 
-/// Query parameters that say where data goes. Any other may be a key, as that of an Azure function is.
+/// Query parameters known not to be secret. Any other may be a key, as with Azure Functions.
 const PUBLIC_PARAMETERS: [&str; 10] = [
     "db",
     "rp",
@@ -30,8 +30,8 @@ const MAX_MASKED_SECRETS: usize = 100;
 const MAX_MASKED_BYTES: usize = 1024;
 
 impl Endpoint {
-    /// Masks this endpoint's secrets in a text from a server or a library, and drops the queries of URLs. Only then
-    /// is the text cut to a short line, so that no beginning of a secret is left.
+    /// Masks this endpoint's secrets in an error from a server or library, and strips URL query strings. Truncates to
+    /// one short line only after masking, so that no prefix of a secret remains.
     pub fn redact(&self, text: &str) -> String {
         let secrets: Vec<_> = self.secrets().take(MAX_MASKED_SECRETS + 1).collect();
         if secrets.len() > MAX_MASKED_SECRETS {
@@ -80,7 +80,7 @@ impl Endpoint {
             .chain(in_queries)
     }
 
-    /// Replaces each mask by the secret that `stored` has in that place. No secret follows to another server.
+    /// Replaces each mask with the corresponding secret of `stored`. Never carries a secret over to another server.
     pub(in crate::routing) fn unmask(
         &mut self,
         stored: Option<&Endpoint>,
@@ -141,10 +141,10 @@ fn unmasked<'t>(name: &str, given: &'t str, stored: Option<&'t str>) -> Result<&
     }
 }
 
-/// For lists of `name=value`. A part without a name is known by its place.
+/// Unmasks a list of `name=value` pairs. Parts without a name are matched by position.
 fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, Masked> {
     let by_place: Vec<_> = stored.split(separator).collect();
-    // Backwards, so that the first of a name counts.
+    // Reversed, so that the first of duplicate names wins.
     let pairs = by_place
         .iter()
         .rev()
@@ -168,7 +168,7 @@ fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, Ma
     Ok(pairs.join(&separator.to_string()))
 }
 
-/// The values in a list of `name=value` whose names are not public, and the parts without a name.
+/// Returns the values in a list of `name=value` whose names are not public, and the parts without a name.
 fn private_values<'t>(
     pairs: &'t str,
     separator: char,

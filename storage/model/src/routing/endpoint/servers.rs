@@ -7,7 +7,7 @@ use url::Url;
 use super::{ConnectionParts, Endpoint};
 
 impl Endpoint {
-    /// Each as `scheme://host:port`, without a path or a secret. A folder and the hub's own files have none.
+    /// Returns the servers as `scheme://host:port`, without paths or secrets. Empty for `folder` and `hub` URLs.
     pub fn servers(&self) -> BTreeSet<String> {
         let parts = ConnectionParts::of(self);
         let given = (self.service_url.as_deref())
@@ -31,9 +31,9 @@ impl Endpoint {
         servers.collect()
     }
 
-    /// Whether it sends only where `stored` does.
+    /// Returns whether this endpoint contacts only servers that `stored` contacts.
     pub(in crate::routing) fn stays_with(&self, stored: &Endpoint) -> bool {
-        // A kind ignores some of these, so the first one that is given does not decide alone.
+        // Compare every address part, because which one is used depends on the kind.
         let addresses = ["Endpoint", "BlobEndpoint"].into_iter().all(|name| {
             let server = |endpoint| Url::parse(ConnectionParts::of(endpoint).get(name)?).ok();
             server(self).as_ref().map(origin) == server(stored).as_ref().map(origin)

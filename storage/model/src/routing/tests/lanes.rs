@@ -3,7 +3,7 @@ use super::*;
 #[test]
 fn an_endpoint_gets_new_lanes_with_its_first_route_and_with_a_new_start() {
     let steps = [
-        // startAt, whether its route is enabled; its lane and where that begins.
+        // Columns: startAt, route enabled, expected worker id and start time.
         (Some("earliest"), false, None),
         (Some("earliest"), true, Some((1, Timestamp(0)))),
         (Some("earliest"), true, Some((1, Timestamp(0)))),
@@ -63,7 +63,7 @@ fn health_follows_from_all_lanes() {
 }
 
 #[test]
-fn a_lane_keeps_the_latest_messages_that_were_set_aside_each_once() {
+fn a_route_worker_keeps_recent_dead_letters_without_duplicates() {
     let mut lane = LaneRecord::default();
     let last = MAX_SET_ASIDE as u64;
     for number in (0..=last).chain([last]) {

@@ -4,7 +4,7 @@ use super::*;
 
 const CITY: &str = "{\"ort\":\"Köln\"}\n";
 
-/// `text` in UTF-16, without a mark.
+/// Encodes `text` as UTF-16 without a byte order mark.
 fn utf16(text: &str, bytes_of: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes_of).collect()
 }
@@ -61,7 +61,7 @@ fn input_that_is_not_text_is_named() {
 }
 
 #[test]
-fn zero_bytes_between_texts_are_not_passed_over() {
+fn zero_bytes_between_texts_are_not_ignored() {
     assert_eq!(decode(b"a\0\0b\0\0").as_deref(), Ok("a\0b"));
     assert_eq!(decode(b"\0\0\0\0").as_deref(), Ok(""));
 }

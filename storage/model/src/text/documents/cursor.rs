@@ -1,14 +1,14 @@
-//! Text that comes piece by piece and is read from front to back, with its place in the whole.
+//! A forward-only cursor over streamed text that tracks line and column.
 
 /// The buffered input that has not been parsed yet.
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
     text: String,
-    /// Up to where `text` has been read.
+    /// The read offset in `text`.
     at: usize,
-    /// Line ends before that place...
+    /// Newlines consumed so far.
     lines: u64,
-    /// ...and bytes since the last one.
+    /// Bytes consumed since the last newline.
     column: usize,
 }
 
@@ -23,17 +23,17 @@ impl Cursor {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    /// The line at hand, counted from 1.
+    /// Returns the current 1-based line.
     pub(super) fn line(&self) -> u64 {
         self.lines + 1
     }
 
-    /// Bytes of the line that were read.
+    /// Returns the byte offset in the current line.
     pub(super) fn column(&self) -> usize {
         self.column
     }
 
-    /// Reads on to a place between two characters.
+    /// Consumes `bytes` bytes, which must end on a character boundary.
     pub(super) fn advance(&mut self, bytes: usize) {
         let read = self.rest().as_bytes().get(..bytes).unwrap_or_default();
         let ends = read.iter().filter(|byte| **byte == b'\n').count() as u64;
@@ -52,13 +52,13 @@ impl Cursor {
         self.advance(rest.len() - left.len());
     }
 
-    /// Passes over lines up to one that may begin a document and is indented by at most `most` bytes. Returns
-    /// whether there is one so far.
-    pub(super) fn skip_to_begin(&mut self, most: usize, ended: bool) -> bool {
+    /// Skips to a line that may start a document and is indented by at most `max_indent` bytes. Returns whether one was
+    /// found.
+    pub(super) fn skip_to_begin(&mut self, max_indent: usize, ended: bool) -> bool {
         loop {
             let rest = self.rest();
             let Some(end) = rest.find('\n') else {
-                // The line goes on, or is the last one.
+                // The line is incomplete, or is the last one.
                 if ended {
                     self.advance(rest.len());
                 }
@@ -72,7 +72,7 @@ impl Cursor {
             let begins = begin.starts_with(['{', '[', ']']) || begin.starts_with("\"{");
             let indent = next.len() - begin.len();
             self.advance(end + 1);
-            if begins && indent <= most {
+            if begins && indent <= max_indent {
                 return true;
             }
         }

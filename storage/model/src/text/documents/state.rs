@@ -118,8 +118,7 @@ struct Line<'a> {
 }
 
 impl State {
-    /// Whether the object that begins `text` is such a document; `None` when its first name is not there
-    /// yet.
+    /// Returns whether `text` starts a state export, or `None` if its first key is incomplete.
     pub(super) fn begins(text: &str) -> Option<bool> {
         let first = text.strip_prefix('{')?.trim_start();
         if !first.is_empty() && !first.starts_with('"') {
@@ -129,7 +128,7 @@ impl State {
         Some(PARTS.contains(&name))
     }
 
-    /// The documents in the next part, and its length.
+    /// Parses the next entry, returning its length and its documents.
     pub(super) fn next(&mut self, text: &str, line: u64) -> Result<(usize, Vec<String>), Broken> {
         if text.starts_with('}') && self.place != Place::Behind {
             self.place = match self.place {
@@ -169,7 +168,7 @@ impl State {
         self.place == Place::Behind
     }
 
-    /// Reads no further. Gives whether this is the first fault.
+    /// Stops parsing. Returns whether this is the first error.
     pub(super) fn give_up(&mut self) -> bool {
         self.place = Place::Behind;
         !std::mem::replace(&mut self.given_up, true)
@@ -180,7 +179,7 @@ impl State {
     }
 }
 
-/// The name that begins `text`, and where its value begins.
+/// Parses an object key, returning it and the offset of its value.
 fn name(text: &str, line: u64) -> Result<(String, usize), Broken> {
     let fault = |cause| InvalidDocument {
         line,
@@ -251,7 +250,7 @@ impl<'a> Line<'a> {
     }
 
     fn write(&self) -> String {
-        // Texts and documents always serialise.
+        // Serializing strings and raw values cannot fail.
         let text = serde_json::to_string(self).unwrap_or_default();
         on_one_line(&text).into_owned()
     }

@@ -1,4 +1,4 @@
-//! Tables of devices: the first line names the columns, each further one is a device.
+//! Device tables: a header line, then one device per row.
 
 use serde_json::{Map, Value};
 
@@ -6,10 +6,10 @@ use super::super::json::{NotJson, undoubled};
 use super::super::paste::is_blank;
 use super::Unreadable;
 
-/// For messages.
+/// The column names, for error messages.
 pub(super) const COLUMNS: &str = "id, moduleId, importMode, status, statusReason, eTag, managedBy, primaryKey, secondaryKey, primaryThumbprint and secondaryThumbprint";
 
-/// Names of columns, and where their cells stand in a document.
+/// Maps column names to paths in a document.
 const PLACES: [(&str, &[&str]); 12] = [
     ("id", &["id"]),
     ("deviceId", &["id"]),
@@ -48,9 +48,9 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// `None` when no column is about the devices' ids: the line is no header.
+    /// Parses a header. Returns `None` if there is no id column.
     ///
-    /// Errors: a column with a name that means nothing.
+    /// Fails on an unknown or repeated column.
     pub(super) fn new(header: &str) -> Result<Option<Self>, Unreadable> {
         let count = |delimiter: &char| header.trim().matches(*delimiter).count();
         let delimiter = [',', ';', '\t']
@@ -86,12 +86,12 @@ impl Table {
         }))
     }
 
-    /// The document in the row that begins `text`, and the row's length; `None` when it is not whole.
+    /// Parses the first row of `text` into its length and document. Returns `None` if it is incomplete.
     pub(super) fn row(&self, text: &str, ended: bool) -> Option<(usize, Result<String, NotJson>)> {
         let Some((bytes, cells)) = cells(text, self.delimiter, ended) else {
             return ended.then_some((text.len(), Err(NotJson::CutOff)));
         };
-        // Files that were joined have the header again; it counts as an empty row.
+        // Concatenated files repeat the header; treat it as an empty row.
         if cells == self.names {
             return Some((bytes, Ok("{}".to_owned())));
         }
@@ -108,7 +108,7 @@ impl Table {
     }
 }
 
-/// `Device ID` and `device_id` are `deviceId`.
+/// Compares column names loosely: `Device ID` and `device_id` match `deviceId`.
 fn same(known: &str, name: &str) -> bool {
     let plain = name.chars().filter(|c| !matches!(c, ' ' | '_' | '-'));
     plain
@@ -129,8 +129,7 @@ fn put(document: &mut Map<String, Value>, place: &[&str], cell: String) {
     }
 }
 
-/// The cells of the row that begins `text`, and its length without its line end; `None` when it is not
-/// whole.
+/// Returns the first row's length, excluding the newline, and its cells. Returns `None` if it is incomplete.
 fn cells(text: &str, delimiter: char, ended: bool) -> Option<(usize, Vec<String>)> {
     let (mut cells, mut rest) = (Vec::new(), text);
     loop {

@@ -6,7 +6,7 @@ use super::*;
 /// Lines, and the ids of the devices that begin there.
 type Ids = Vec<(u64, String)>;
 
-/// The items of a text that comes in pieces of this size: lines with ids, and faults.
+/// Parses `text` in chunks of `piece` characters, returning the ids with their lines, and the errors.
 fn found(text: &str, piece: usize) -> Result<(Ids, Vec<InvalidDocument>), Unreadable> {
     let mut documents = Documents::default();
     let (mut ids, mut faults) = (Vec::new(), Vec::new());
@@ -114,7 +114,7 @@ fn a_damaged_document_is_one_fault_and_takes_no_other_with_it() {
 }
 
 #[test]
-fn a_list_that_does_not_end_is_told() {
+fn an_unterminated_list_is_reported() {
     let (found, faults) = found("[{\"id\":\"a\"},\n{\"id\":\"b\"}", 5).unwrap();
     assert_eq!(found, expected(&[(1, "a"), (2, "b")]));
     assert_eq!(faults.len(), 1);

@@ -1,4 +1,4 @@
-//! One JSON value at the begin of a text that may go on.
+//! Parses one JSON value from the start of streamed text.
 
 use std::borrow::Cow;
 
@@ -7,13 +7,13 @@ use serde_json::value::RawValue;
 
 use super::super::json::{InvalidDocument, invalid};
 
-/// A value that is not whole yet, or will never be one.
+/// An incomplete or invalid value.
 pub(super) enum Broken {
     Unfinished(InvalidDocument),
     Wrong(InvalidDocument),
 }
 
-/// The value that begins `text`, as it stands there.
+/// Returns the raw JSON value at the start of `text`.
 pub(super) fn value(text: &str, line: u64, ended: bool) -> Result<&str, Broken> {
     let mut parser = serde_json::Deserializer::from_str(text);
     match <&RawValue>::deserialize(&mut parser) {
@@ -29,7 +29,7 @@ pub(super) fn value(text: &str, line: u64, ended: bool) -> Result<&str, Broken> 
     }
 }
 
-/// Line ends stand between the tokens of a document only.
+/// Replaces newlines with spaces, which is safe because JSON has them only between tokens.
 pub(super) fn on_one_line(document: &str) -> Cow<'_, str> {
     if document.contains('\n') {
         document.replace('\n', " ").into()

@@ -5,7 +5,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use super::SectionJson;
 use crate::twin::document::TwinRef;
 
-/// Desired and reported properties with their `$version`. No tags: they are the back end's own.
+/// Desired and reported properties with their `$version`. Tags are hidden from devices.
 #[derive(Debug, Clone, Copy)]
 pub struct DeviceTwin<'a>(pub TwinRef<'a>);
 

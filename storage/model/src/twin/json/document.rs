@@ -14,7 +14,7 @@ use crate::twin::document::TwinRef;
 pub struct TwinDocument<'a> {
     pub twin: TwinRef<'a>,
     pub record: &'a IdentityRecord,
-    /// Of the device: a module has no status of its own.
+    /// The device's status, which its modules inherit.
     pub status: Status,
     /// Whether a session is attached.
     pub connected: bool,
@@ -62,7 +62,7 @@ impl Serialize for TwinDocument<'_> {
     }
 }
 
-/// Twins print "never" with a zone, identities without.
+/// Formats a timestamp. Unlike identities, twins print "never" with a time zone.
 fn moment(at: Timestamp) -> String {
     if at.is_never() {
         super::NEVER.to_owned()

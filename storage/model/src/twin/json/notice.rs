@@ -19,7 +19,7 @@ pub struct DesiredNotice<'a> {
 /// The body of a twin change event: the changed properties, nulls included, with their new metadata.
 #[derive(Debug, Clone, Copy)]
 pub struct ChangeNotice<'a> {
-    /// The whole twin's, after the change.
+    /// The twin's version after the change.
     pub version: u64,
     pub tags: Option<&'a Patch>,
     /// The patch and `$version` after the change.

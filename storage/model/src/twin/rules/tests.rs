@@ -13,7 +13,7 @@ fn with(key: &str, value: Value) -> Result<(), TwinViolation> {
     check(&Object::from([(key, value)]), &Limits::default())
 }
 
-/// So many objects inside each other below the root, with a property in the innermost.
+/// Returns `depth` nested objects, with a property in the innermost.
 fn nested(depth: usize) -> Object {
     (0..depth).fold(Object::from([("p", Value::Bool(true))]), |inner, _| {
         Object::from([("o", Value::Object(inner))])
@@ -68,7 +68,7 @@ fn an_array_may_have_4096_bytes_in_all_and_no_more() {
 }
 
 #[test]
-fn an_object_is_no_value_of_its_own_and_may_be_larger() {
+fn objects_are_exempt_from_the_value_size_limit() {
     let large = Object::from([("a", text(4096)), ("b", text(4096))]);
     assert_eq!(with("o", Value::Object(large)), Ok(()));
 }
@@ -88,7 +88,7 @@ fn integers_have_53_bits_and_other_numbers_are_not_limited() {
 }
 
 #[test]
-fn ten_objects_may_stand_inside_each_other_and_no_more() {
+fn objects_nest_at_most_ten_deep() {
     let limits = Limits::default();
     assert_eq!(check(&nested(10), &limits), Ok(()));
     assert!(matches!(

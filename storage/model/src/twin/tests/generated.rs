@@ -1,4 +1,4 @@
-//! Made-up documents and patches, against a merge that is written as RFC 7396 has it.
+//! Property tests against a reference implementation of RFC 7396.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,7 @@ fn leaf() -> impl Strategy<Value = Value> {
     ]
 }
 
-/// Objects of few keys, so that documents and patches meet in them. Nulls only in patches.
+/// Generates objects from few keys, so that documents and patches overlap. Only patches have nulls.
 fn object(nulls: bool) -> impl Strategy<Value = Object> {
     let leaf = if nulls {
         prop_oneof![2 => leaf(), 1 => Just(Value::Null)].boxed()
@@ -88,7 +88,7 @@ proptest! {
     }
 
     #[test]
-    fn a_client_that_merges_what_it_is_told_has_the_whole(
+    fn a_client_that_applies_notifications_stays_in_sync(
         changes in prop::collection::vec((0u8..3, object(true)), 1..5)
     ) {
         // A device that knew nothing and replaces when the back end replaces.

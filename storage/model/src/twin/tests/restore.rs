@@ -32,7 +32,7 @@ fn desired(change: SectionChange) -> TwinUpdate {
     }
 }
 
-/// A twin after some changes.
+/// Returns a twin after some changes.
 fn changed() -> Vec<u8> {
     let limits = TwinLimits::default();
     let first = desired(SectionChange::Merge(patch(
@@ -97,7 +97,7 @@ fn a_change_of_a_twin_that_nobody_has_written_counts() {
     assert_eq!(version(there), 2);
 }
 
-/// The update that an import makes of an exported twin.
+/// Returns the update that an import makes of an exported twin.
 fn imported(twin: &TwinRef<'_>) -> TwinUpdate {
     let section = |object, version, versioned| {
         let json = SectionJson {
@@ -118,7 +118,7 @@ fn imported(twin: &TwinRef<'_>) -> TwinUpdate {
 }
 
 #[test]
-fn an_exported_twin_changes_nothing_of_the_same_one() {
+fn reimporting_an_unchanged_twin_is_a_no_op() {
     let reported = TwinUpdate {
         tags: Some(SectionChange::Merge(patch(r#"{"site":"north"}"#))),
         reported: Some(SectionChange::Merge(patch(
@@ -153,7 +153,7 @@ fn an_exported_twin_changes_nothing_of_the_same_one() {
 }
 
 #[test]
-fn a_section_that_is_written_anew_counts_whether_it_differs_or_not() {
+fn rewriting_a_section_always_increments_its_version() {
     let bytes = changed();
     let twin = TwinRef::parse(&bytes).unwrap();
     let mut update = desired(SectionChange::Replace(patch(
@@ -166,7 +166,7 @@ fn a_section_that_is_written_anew_counts_whether_it_differs_or_not() {
 }
 
 #[test]
-fn a_section_without_moments_is_none_to_restore() {
+fn a_section_without_timestamps_is_not_a_restore() {
     for json in [
         "{}",
         r#"{"a":1}"#,

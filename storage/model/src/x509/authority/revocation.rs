@@ -13,7 +13,7 @@ use crate::time::Timestamp;
 use crate::x509::facts::half_digest;
 use crate::x509::facts::{parse, strip_zeros, timestamp};
 
-/// How far ahead an authority's clock may be, in seconds.
+/// How far ahead a CA's clock may be, in seconds.
 const CLOCK_SKEW_SECONDS: u64 = 300;
 
 /// Why a revocation list is refused.
@@ -29,9 +29,9 @@ pub enum InvalidRevocationList {
     NotSigned,
     #[error("delta, partial and indirect revocation lists are not supported")]
     Unsupported,
-    #[error("the revocation list is dated {0}, which has yet to come")]
+    #[error("the revocation list is dated {0}, which is in the future")]
     NotYet(Timestamp),
-    #[error("the revocation list was to be replaced by {0}")]
+    #[error("the revocation list expired at {0}")]
     Stale(Timestamp),
     #[error("the revocation list is older than the one in force, which is dated {0}")]
     Older(Timestamp),
@@ -40,9 +40,9 @@ pub enum InvalidRevocationList {
 /// A revocation list whose signature and issuer were checked when it was accepted.
 #[derive(Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RevocationList {
-    /// The first half of the SHA-256 of the authority's name.
+    /// The first half of the SHA-256 of the CA's name.
     pub(in crate::x509) issuer: [u8; 16],
-    /// Without leading zeros, in order. Shared, because the hub's settings are copied with every change of them.
+    /// Sorted, without leading zeros. In an `Arc` because every change clones the hub's settings.
     pub(in crate::x509) serials: Arc<Vec<Vec<u8>>>,
     /// The CRL number, if there is one; big-endian without leading zeros.
     pub number: Option<Vec<u8>>,
@@ -51,8 +51,7 @@ pub struct RevocationList {
 }
 
 impl RevocationList {
-    /// Checks a list in DER against the authority that it is uploaded for and against the list that
-    /// is in force.
+    /// Checks a list in DER against the CA that it is uploaded for and against the list that is in force.
     ///
     /// # Errors
     /// [`InvalidRevocationList`].
@@ -81,17 +80,17 @@ impl RevocationList {
         }
     }
 
-    /// How many certificates are revoked.
+    /// Returns how many certificates are revoked.
     pub fn len(&self) -> usize {
         self.serials.len()
     }
 
-    /// Whether no certificate is revoked.
+    /// Returns whether no certificate is revoked.
     pub fn is_empty(&self) -> bool {
         self.serials.is_empty()
     }
 
-    /// Whether a certificate of this issuer (half a digest of its name) is revoked.
+    /// Returns whether a certificate of this issuer (half a digest of its name) is revoked.
     pub(in crate::x509) fn revokes(&self, issuer: &[u8; 16], serial: &[u8]) -> bool {
         self.issuer == *issuer
             && self
@@ -128,7 +127,7 @@ impl RevocationList {
         }
     }
 
-    /// By number where both have one, by date otherwise.
+    /// Compares by CRL number if both have one, and by date otherwise.
     pub fn is_older_than(&self, other: &Self) -> bool {
         match (&self.number, &other.number) {
             (Some(mine), Some(theirs)) => (mine.len(), mine) < (theirs.len(), theirs),
@@ -222,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_somebody_else_is_refused() {
+    fn a_crl_from_another_issuer_is_refused() {
         let (ca, same_name) = (Ca::new("root"), Ca::new("root"));
         let refused = |by: &Ca| RevocationList::accept(&by.crl(1, &[], NOW), &authority(&ca), NOW);
         assert_eq!(refused(&same_name), Err(InvalidRevocationList::NotSigned));
@@ -239,7 +238,7 @@ mod tests {
         let accept = |dated: Timestamp, now| {
             RevocationList::accept(&ca.crl(1, &[], dated), &authority(&ca), now)
         };
-        // Test lists are to be replaced after a day.
+        // Test CRLs expire after a day.
         assert!(accept(NOW, NOW.saturating_add(DAY)).is_ok());
         let past = NOW.saturating_add(DAY + Duration::from_secs(1));
         assert!(matches!(
@@ -270,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_as_large_as_it_may_be_and_no_larger() {
+    fn the_crl_size_limit_is_enforced() {
         let ca = Ca::new("root");
         let refused = RevocationList::accept(&vec![0; MAX_CRL_BYTES + 1], &authority(&ca), NOW);
         assert_eq!(

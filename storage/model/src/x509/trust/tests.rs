@@ -54,7 +54,7 @@ fn the_common_name_is_the_identity_in_its_own_case() {
 }
 
 #[test]
-fn an_authority_stands_behind_what_its_intermediates_sign_if_they_are_sent() {
+fn a_chain_through_presented_intermediates_is_trusted() {
     let ca = Ca::new("root");
     let deeper = ca.intermediate("middle").intermediate("deeper");
     let leaf = deeper.issue("dev1");
@@ -112,14 +112,14 @@ fn a_certificate_of_version_1_is_held_to_the_same_rules() {
 }
 
 #[test]
-fn a_certificate_of_version_1_counts_for_nothing_when_it_was_not_signed_so() {
+fn a_version_1_certificate_with_a_bad_signature_is_refused() {
     let (ca, other) = (Ca::new("root"), Ca::new("root"));
     let strange = ca.chain(other.issue_version_1("dev1"));
     assert!(matches!(
         store(&ca).verify(&strange, "dev1", NOW),
         Err(CertificateError::Path(_))
     ));
-    // Any other byte of what was signed.
+    // Tamper with a signed byte.
     let signed = ca.issue_version_1("dev1");
     let name = signed
         .windows(4)
@@ -134,18 +134,18 @@ fn a_certificate_of_version_1_counts_for_nothing_when_it_was_not_signed_so() {
 }
 
 #[test]
-fn a_certificate_of_version_1_signs_for_nobody() {
+fn a_version_1_certificate_cannot_be_an_intermediate() {
     let ca = Ca::new("root");
     let middle = ca.intermediate("middle");
     let leaf = middle.issue("dev1");
-    // In the place of the intermediate, with its name.
+    // Substitute it for the intermediate, under the same name.
     let older = ca.issue_version_1("middle");
     let chain = CertificateChain::from_der(vec![leaf, older]).unwrap();
     assert!(store(&ca).verify(&chain, "dev1", NOW).is_err());
 }
 
 #[test]
-fn an_authority_that_is_not_registered_or_not_verified_counts_for_nothing() {
+fn an_unregistered_or_unverified_ca_is_not_trusted() {
     let (ca, other) = (Ca::new("root"), Ca::new("root"));
     let chain = other.chain(other.issue("dev1"));
     let refused = store(&ca).verify(&chain, "dev1", NOW).unwrap_err();
@@ -180,7 +180,7 @@ fn every_certificate_of_the_path_must_be_valid_now() {
         store(&ca).verify(&ca.chain(young), "dev1", NOW),
         Err(CertificateError::NotYetValid(_))
     ));
-    // The authority runs out before the device's certificate does.
+    // The CA expires before the device's certificate.
     let long = ca.issue_with("dev1", |params| {
         params.not_after = date_time_ymd(2060, 1, 1)
     });
@@ -226,7 +226,7 @@ fn constraints_and_usage_are_kept() {
 #[test]
 fn a_device_cannot_sign_for_another_one() {
     let ca = Ca::new("root");
-    // A leaf that is no authority used as one: its own certificate is sent as intermediate.
+    // Present a non-CA leaf as an intermediate.
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::default();
     params.not_before = date_time_ymd(2026, 1, 1);
@@ -263,7 +263,7 @@ fn a_revoked_certificate_is_refused_wherever_it_stands_on_the_path() {
 }
 
 #[test]
-fn a_grant_holds_as_long_as_its_authority_stands() {
+fn a_grant_is_valid_while_its_ca_is_trusted() {
     let ca = Ca::new("root");
     let granted = store(&ca)
         .verify(&ca.chain(ca.issue("dev1")), "dev1", NOW)
@@ -288,7 +288,7 @@ fn the_path_that_works_is_found_among_authorities_of_one_name() {
 }
 
 #[test]
-fn an_intermediate_that_is_revoked_stands_behind_nobody_though_it_is_registered_itself() {
+fn a_revoked_intermediate_is_refused_even_if_registered() {
     let ca = Ca::new("root");
     let middle = ca.intermediate("middle");
     let chain = middle.chain(middle.issue("dev1"));

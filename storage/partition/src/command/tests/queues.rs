@@ -12,7 +12,7 @@ use crate::op::{
 };
 use crate::queue_limits::QueueLimits;
 
-/// One command of each kind, with every field set.
+/// Returns one command of each kind, with every field set.
 pub(super) fn commands() -> Vec<Command> {
     let identity: roost_model::Identity = "d/m".parse().unwrap();
     let seconds = Duration::from_secs;

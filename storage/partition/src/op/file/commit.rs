@@ -1,4 +1,4 @@
-//! Makes an upload's content the file of its name.
+//! Commits an upload's content under its file name.
 
 use bincode::{Decode, Encode};
 use roost_model::file::{FileCondition, FileContent, FileHeaders, FileRefusal, StoredFile};
@@ -9,7 +9,7 @@ use super::{FileOutcome, Halt, NotificationLimits, check_uploader};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
-/// A majority of the replicas must hold the content. A back end's upload is finished by it.
+/// Requires the content to be on a majority of replicas. Also finishes a back end's upload.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CommitFile {
     pub content: FileContent,

@@ -14,7 +14,7 @@ use crate::file_rows::FileRows;
 pub struct MarkFileCopied {
     pub name: FileName,
     pub etag: ETag,
-    /// None if the hub has no object store any more: the file stays on the nodes.
+    /// `None` if the hub has no object store any more: the file stays on the nodes.
     pub object: Option<ObjectRef>,
     pub notifications: NotificationLimits,
 }

@@ -7,7 +7,7 @@ use super::{FileOutcome, Halt};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
-/// Its copy in an object store stays there.
+/// Deletes a file, but not its copy in an object store.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteFile {
     pub name: FileName,

@@ -1,4 +1,4 @@
-//! Forgets uploads and notifications whose time is over.
+//! Deletes expired uploads and notifications.
 
 use bincode::{Decode, Encode};
 use roost_model::file::UploadId;
@@ -12,9 +12,9 @@ use crate::file_rows::FileRows;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ExpireUploads {
     pub uploads: Vec<UploadId>,
-    /// Whether these are uploads of a back end that has failed, and go before their time.
+    /// Deletes the uploads even if they have not expired, to clean up after a failed back-end upload.
     pub is_abort: bool,
-    /// Of a notification.
+    /// The delivery limit of notifications.
     pub max_deliveries: u8,
 }
 
@@ -32,7 +32,7 @@ impl ExpireUploads {
                 continue;
             }
             match rows.file(&upload.name)? {
-                // From now on an object store may get it.
+                // Reindex the file, which may now be copied to an object store.
                 Some(file) if file.content.upload == id => rows.put_file(&file)?,
                 _ => rows.counters.releases += 1,
             }

@@ -1,4 +1,4 @@
-//! Takes a device's report on its upload.
+//! Handles a device's upload completion report.
 
 use bincode::{Decode, Encode};
 use roost_model::DeviceId;
@@ -16,7 +16,7 @@ pub struct FinishUpload {
     pub upload: UploadId,
     pub device: DeviceId,
     pub is_success: bool,
-    /// None if the hub has notifications turned off.
+    /// `None` if the hub has notifications turned off.
     pub notifications: Option<NotificationLimits>,
     /// Whether the notification waits until an object store has the file.
     pub awaits_copy: bool,
@@ -52,7 +52,7 @@ impl FinishUpload {
                     notify(&mut rows, &file, context.at, limits)?;
                 }
             }
-            // It has failed, or its file was replaced or deleted since.
+            // The upload failed, or its file has since been replaced or deleted.
             None => {
                 rows.counters.releases += 1;
                 if let Some((limits, content)) = limits.zip(upload.content) {

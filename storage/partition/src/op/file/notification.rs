@@ -102,7 +102,7 @@ pub(super) fn notify(
     Ok(())
 }
 
-/// Removes those of the oldest notifications that are never delivered again.
+/// Removes expired and exhausted notifications within the first `NOTIFICATION_WINDOW`.
 pub(super) fn drop_spent(
     rows: &mut FileRows<'_, '_>,
     at: Timestamp,

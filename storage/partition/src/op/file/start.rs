@@ -16,7 +16,7 @@ pub struct StartUpload {
     pub id: UploadId,
     pub secret: [u8; 16],
     pub name: FileName,
-    /// None for a back end.
+    /// `None` for a back end.
     pub device: Option<DeviceId>,
     pub ttl: Duration,
     pub max_open: u32,
@@ -61,7 +61,7 @@ fn uploader(context: &Context<'_>, device: DeviceId) -> Result<Uploader, Halt> {
     check_uploader(context, &uploader).map(|()| uploader)
 }
 
-/// Leaves out the secret.
+/// Omits the secret.
 impl std::fmt::Debug for StartUpload {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "StartUpload({}, {})", self.id, self.name)

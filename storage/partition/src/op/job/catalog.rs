@@ -10,7 +10,7 @@ use crate::error::PartitionError;
 use crate::table::PARTITION;
 use crate::table::job::{self, Kind};
 
-/// Each may be applied twice. The order of variants is the encoding: append only.
+/// An idempotent change to the job catalog. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum CatalogCommand {
     /// Refused if another job has the id, or `max_active` have not ended. A start time of
@@ -34,7 +34,7 @@ pub enum CatalogCommand {
     ForgetTransfer(String),
 }
 
-/// What a person asks of a job.
+/// A user's request to control a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobRequest {
     Pause,
@@ -43,7 +43,7 @@ pub enum JobRequest {
     Cancel,
 }
 
-/// Ended import and export jobs that are kept, whatever their age.
+/// Maximum ended import and export jobs to keep, however recent.
 const MAX_ENDED_TRANSFERS: usize = 1000;
 
 impl CatalogCommand {
@@ -102,7 +102,7 @@ fn create(
     max_active: u32,
 ) -> Result<JobOutcome, PartitionError> {
     if let Some(job) = context.job_row::<Job>(&Kind::Job.of(&id))? {
-        // The key is drawn for each request.
+        // The link key is random per request, so an equal key means a retry.
         let stored: Option<JobSpec> = context.job_row(&Kind::Spec.of(&id))?;
         return Ok(
             match stored.is_some_and(|stored| stored.link_key == spec.link_key) {
@@ -166,7 +166,7 @@ fn control(
     Ok(JobOutcome::Job(Box::new(job)))
 }
 
-/// Answers with the job as it is stored afterwards.
+/// Stores `job` if its revision is the next one, and returns the stored job.
 fn put_transfer(
     context: &mut Context<'_>,
     job: Box<TransferJob>,

@@ -27,7 +27,7 @@ pub struct DeployModules {
 }
 
 impl DeployModules {
-    /// About how many bytes it takes in an entry.
+    /// Returns the approximate encoded size.
     pub fn size_hint(&self) -> usize {
         self.modules
             .iter()
@@ -35,7 +35,7 @@ impl DeployModules {
             .sum()
     }
 
-    /// Returns what the modules are to be told.
+    /// Applies the patches and returns the notifications for the modules.
     pub(super) fn apply(
         self,
         context: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! Brings twins to what their configurations give.
+//! Reconciles twins with their configurations.
 
 use bincode::{Decode, Encode};
 use roost_model::document::AppliedConfiguration;
@@ -11,10 +11,10 @@ use crate::error::PartitionError;
 use crate::op::update_twin::UpdateTwin;
 use crate::table::job::Kind;
 
-/// Never refused. A twin that has been replaced or has grown meanwhile is left out; the leader looks at it again.
+/// Never refused. Skips twins that were recreated or grew too large in the meantime; the leader retries them.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ReconcileTwins {
-    /// Of the hub's settings. A later leader that knows only an older one waits, so that no twin goes back.
+    /// The hub settings revision used. A leader with an older one waits, so that twins never regress.
     pub revision: u64,
     /// The distinct results: a patch of the desired properties, and the configurations that match.
     pub results: Vec<(Patch, Vec<AppliedConfiguration>)>,

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::error::PartitionError;
 use crate::table::job::Kind;
 
-/// Gives a share a newer directive. Answers with the share, or with `Done` if there is none and no `spec` to begin one.
+/// Updates a share's directive. Returns the share, or `Done` if there is none and no `spec` from which to create it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DirectShare {
     pub id: JobId,
@@ -20,13 +20,13 @@ pub struct DirectShare {
     pub spec: Option<Box<JobSpec>>,
 }
 
-/// Adds those of the identities that have no record. One that does not exist fails at once.
+/// Adds the identities that are not yet targets. A nonexistent identity is recorded as failed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AddTargets {
     pub id: JobId,
     pub number: u64,
     pub identities: Vec<Identity>,
-    /// Where the selection goes on; none at its end, and for targets that join a continuous job.
+    /// Where selection resumes; `None` at the end, and for targets that join a continuous job.
     pub cursor: Option<Vec<u8>>,
 }
 

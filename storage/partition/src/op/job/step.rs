@@ -1,7 +1,7 @@
 //! Moves targets of a job from one state to the next.
 //!
-//! A record's version is the fence: a step is taken only from the record that the leader has read, and a twin changes
-//! in the same write as its record. So a repeated entry finds nothing to do.
+//! A step applies only to the record version that the leader read, and a twin changes in the same write as its record.
+//! A repeated entry is therefore a no-op.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::error::PartitionError;
 use crate::op::update_twin::UpdateTwin;
 use crate::table::job;
 
-/// Never refused. A start is left out unless the share runs and has room for it.
+/// Never refused. A start is skipped unless the share is running and has allowance left.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StepTargets {
     pub id: JobId,
@@ -34,7 +34,7 @@ pub struct StepTargets {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TargetStep {
     pub identity: Identity,
-    /// Of the record that the leader has read.
+    /// The record version that the leader read.
     pub version: u32,
     pub action: StepAction,
 }
@@ -44,14 +44,14 @@ pub struct TargetStep {
 pub enum StepAction {
     /// Starts an attempt by updating the twin.
     Patch {
-        /// In place of the job's: it has this target's links.
+        /// Overrides the job's patch with one that contains this target's links.
         desired: Option<Patch>,
-        /// How long it waits for `succeedWhen`; without that it is completed.
+        /// How long to wait for `succeedWhen`. With `None`, the target completes immediately.
         timeout: Option<Duration>,
     },
     /// Starts an attempt. The leader then calls the method.
     Call,
-    /// Takes back an attempt whose call has reached no device.
+    /// Rolls back an attempt whose call never reached the device.
     Undo(TargetState),
     /// Gives the record this state and error, and a response if there is a new one.
     Set {

@@ -16,12 +16,12 @@ use crate::table::queue;
 pub struct DeleteDeadLetters {
     /// The owner of the queue.
     pub identity: Identity,
-    /// Which; all when none is named.
+    /// `None` deletes all.
     pub sequence: Option<u64>,
 }
 
-/// Puts a dead letter back into its queue, at its old place, as if it had not been delivered and had just
-/// been sent. Returns how many there were: one or none.
+/// Requeues a dead letter at its original position, with a fresh expiry and delivery count. Returns 1, or 0 if there is
+/// no such dead letter.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and
 /// [`Rejection::QueueFull`].
@@ -31,7 +31,6 @@ pub struct ResubmitDeadLetter {
     pub identity: Identity,
     /// The dead letter's sequence number.
     pub sequence: u64,
-    /// The limits to hold.
     pub limits: QueueLimits,
 }
 
@@ -42,7 +41,7 @@ impl DeleteDeadLetters {
         if queue.header.dead == 0 {
             return Ok(0);
         }
-        let doomed: Vec<u64> = match self.sequence {
+        let to_delete: Vec<u64> = match self.sequence {
             None => queue
                 .dead_letters(context)
                 .map(|row| row.map(|(sequence, _)| sequence))
@@ -53,11 +52,11 @@ impl DeleteDeadLetters {
                 found.map(|_| sequence).into_iter().collect()
             }
         };
-        for sequence in &doomed {
+        for sequence in &to_delete {
             queue.forget(context, *sequence);
         }
         queue.close(context);
-        Ok(u32::try_from(doomed.len()).unwrap_or(u32::MAX))
+        Ok(u32::try_from(to_delete.len()).unwrap_or(u32::MAX))
     }
 }
 

@@ -21,18 +21,17 @@ use crate::table::queue;
 pub struct EnqueueMessage {
     /// The owner of the queue.
     pub identity: Identity,
-    /// The row to be; see [`EnqueueMessage::new`].
+    /// The encoded content row; see [`EnqueueMessage::new`].
     content: Vec<u8>,
-    /// As the service counts it.
+    /// The size that counts against the message limit.
     size: u32,
     acknowledge: Acknowledge,
     message_id: Option<String>,
-    /// When its sender lets it expire. A moment that is past is no error: the message expires at once.
+    /// The sender's expiry time. A time in the past is valid: the message expires immediately.
     pub expires_at: Option<Timestamp>,
-    /// The limits to hold.
     pub limits: QueueLimits,
-    /// Given to the device in the same write, if its session is still this one. For a session to which
-    /// everything before has been given.
+    /// Locks the message in the same write, if this session is still current. Only for a session that has received all
+    /// earlier messages.
     pub hold: Option<Hold>,
 }
 
@@ -50,11 +49,11 @@ pub struct Hold {
 /// A message that was put into a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Enqueued {
-    /// Its number: messages of a queue are delivered in this order.
+    /// The sequence number, which determines delivery order.
     pub sequence: u64,
-    /// As it stands in the queue; with a lock if the hold was granted.
+    /// The delivery state, with a lock if the hold was granted.
     pub message: QueuedMessage,
-    /// How many messages the queue has with it.
+    /// The queue depth, including this message.
     pub depth: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Gives messages to a receiver.
+//! Locks messages for a receiver.
 
 use roost_model::queue::Availability;
 use roost_model::{ConnectionEpoch, DeadLetterReason, Identity, QueuedMessage};
@@ -8,9 +8,9 @@ use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
 use crate::queue_limits::QueueLimits;
 
-/// Messages that one lock looks at and does not hand out: held by others, or expired. Bounds the work of one
-/// entry; later messages are reached when they are gone.
-const SKIPPED: usize = 256;
+/// Maximum locked or expired messages that one command skips, to bound its work. Later messages become reachable once
+/// these are gone.
+const MAX_SKIPPED: usize = 256;
 
 /// Locks messages in queue order, and dead-letters the expired ones that it passes. Never refused: a session
 /// that is not the device's gets nothing.
@@ -18,20 +18,19 @@ const SKIPPED: usize = 256;
 pub struct LockMessages {
     /// The owner of the queue.
     pub identity: Identity,
-    /// For whom and how long.
     pub hold: Hold,
-    /// How many at most.
+    /// The maximum number of messages to lock.
     pub most: u32,
     /// The limits for dead letters and feedback of expired messages.
     pub limits: QueueLimits,
 }
 
-/// Messages that a receiver was given.
+/// The messages locked for a receiver.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Locked {
     /// The locked messages with their sequence numbers. `was_delivered` has its value from before this lock.
     pub messages: Vec<(u64, QueuedMessage)>,
-    /// More could be had.
+    /// Whether more messages are available.
     pub more: bool,
 }
 
@@ -85,7 +84,7 @@ impl LockMessages {
                 Availability::Held => {}
             }
             skipped += 1;
-            if skipped >= SKIPPED {
+            if skipped >= MAX_SKIPPED {
                 break;
             }
         }

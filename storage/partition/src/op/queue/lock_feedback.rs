@@ -1,4 +1,4 @@
-//! Gives feedback to a receiver.
+//! Locks a feedback batch for a receiver.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::error::PartitionError;
 use crate::queue_limits::QueueLimits;
 use crate::table::{FEEDBACK, feedback};
 
-/// Batches that are looked at for one that is free.
-const LOOKED_AT: usize = 1024;
+/// Maximum batches scanned in one search.
+const MAX_SCANNED: usize = 1024;
 
 /// Locks the oldest unlocked batch; if there is none, a new one of pending records, once
 /// [`FEEDBACK_BATCH_RECORDS`] are pending or the oldest has waited long enough. Records of identities that
@@ -25,7 +25,7 @@ pub struct LockFeedback {
     pub seed: u64,
     /// How long the receiver may hold it.
     pub duration: Duration,
-    /// How long a record waits for others.
+    /// How long to wait for a batch to fill.
     pub wait: Duration,
     /// How long feedback is kept.
     pub limits: QueueLimits,
@@ -54,7 +54,7 @@ impl LockFeedback {
         Ok(Some((token, Box::new(batch))))
     }
 
-    /// An existing batch that is not locked.
+    /// Returns an existing batch that is not locked.
     fn waiting(
         &self,
         context: &mut Context<'_>,
@@ -62,7 +62,7 @@ impl LockFeedback {
         let (from, to) = feedback::batches();
         let mut empty = Vec::new();
         let mut found = None;
-        for row in context.tx.rows(FEEDBACK, &from, &to).take(LOOKED_AT) {
+        for row in context.tx.rows(FEEDBACK, &from, &to).take(MAX_SCANNED) {
             let (tail, value) = row?;
             let mut batch = feedback::decode_batch(&value)?;
             if !batch.is_available(context.at) {
@@ -82,7 +82,7 @@ impl LockFeedback {
         Ok(found)
     }
 
-    /// A batch of records that wait, if it is time.
+    /// Builds a batch from pending records, if there are enough or the oldest has waited long enough.
     fn fresh(
         &self,
         context: &mut Context<'_>,

@@ -23,7 +23,7 @@ pub struct PurgeQueue {
 /// The result of a purge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Purged {
-    /// Messages that are gone.
+    /// The number of messages deleted.
     pub count: u32,
     /// There may be more.
     pub more: bool,
@@ -39,25 +39,25 @@ impl PurgeQueue {
                 more: false,
             });
         }
-        let mut doomed = Vec::new();
+        let mut to_delete = Vec::new();
         let mut more = false;
         for row in queue.messages(context) {
             let (sequence, message) = row?;
             if message.availability(context.at, queue.session) == Availability::Held {
                 continue;
             }
-            if doomed.len() as u64 >= u64::from(self.most) {
+            if to_delete.len() as u64 >= u64::from(self.most) {
                 more = true;
                 break;
             }
-            doomed.push((sequence, message));
+            to_delete.push((sequence, message));
         }
-        for (sequence, message) in &doomed {
+        for (sequence, message) in &to_delete {
             queue.remove(context, *sequence, message);
             queue.add_feedback(context, message, FeedbackStatus::Purged, &self.limits);
         }
         queue.close(context);
-        let count = u32::try_from(doomed.len()).unwrap_or(u32::MAX);
+        let count = u32::try_from(to_delete.len()).unwrap_or(u32::MAX);
         Ok(Purged { count, more })
     }
 }

@@ -14,7 +14,6 @@ use crate::rejection::Rejection;
 pub struct SettleMessage {
     /// The owner of the queue.
     pub identity: Identity,
-    /// Which lock on which message.
     pub token: LockToken,
     /// The receiver's disposition.
     pub how: Settlement,

@@ -1,4 +1,4 @@
-//! Settles a locked batch of feedback.
+//! Settles a locked feedback batch.
 
 use roost_model::queue::BatchFate;
 use roost_model::{LockToken, Settlement};
@@ -11,7 +11,6 @@ use crate::table::{FEEDBACK, feedback};
 /// Fails with [`Rejection::LockLost`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SettleFeedback {
-    /// Which lock on which batch.
     pub token: LockToken,
     /// The receiver's disposition; a rejected batch is gone.
     pub how: Settlement,

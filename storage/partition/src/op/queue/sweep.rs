@@ -9,15 +9,15 @@ use crate::queue_limits::QueueLimits;
 use crate::table::{FEEDBACK, QUEUE_EXPIRY, feedback, queue_expiry};
 
 /// The most expired messages that one sweep skips because they are still locked.
-const HELD: usize = 4096;
+const MAX_SKIPPED: usize = 4096;
 
 /// Dead-letters expired messages and deletes expired feedback. The leader decides when to sweep; expiry is
 /// judged by the entry's time. Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SweepQueues {
-    /// Nothing that expired before is looked for: an earlier sweep has found it.
+    /// Earlier expiry times are not scanned, because a previous sweep covered them.
     pub from: Timestamp,
-    /// Messages, and records of feedback, at once.
+    /// The maximum number of messages, and of feedback records, to process.
     pub most: u32,
     /// The limits for dead letters and feedback of expired messages.
     pub limits: QueueLimits,
@@ -28,7 +28,7 @@ pub struct SweepQueues {
 pub struct Swept {
     /// Messages that became dead letters.
     pub messages: u32,
-    /// Records and batches of feedback that are gone.
+    /// Feedback records and batches deleted.
     pub feedback: u32,
     /// There may be more that is due.
     pub more: bool,
@@ -56,7 +56,7 @@ impl SweepQueues {
         let mut due = Vec::new();
         let mut held = 0;
         for row in context.tx.rows(QUEUE_EXPIRY, &from, &to) {
-            if due.len() as u64 >= u64::from(self.most) || held >= HELD {
+            if due.len() as u64 >= u64::from(self.most) || held >= MAX_SKIPPED {
                 break;
             }
             let (identity, sequence) = queue_expiry::parse(&row?.0)?;
@@ -79,7 +79,7 @@ impl SweepQueues {
         Ok(count)
     }
 
-    /// Records lie in the order of time, so the first that may stay ends the search.
+    /// Deletes expired feedback records. They are in time order, so the scan stops at the first live one.
     fn records(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
         let mut count = 0;
         while count < self.most && context.row.feedback_begin < context.row.feedback_next {
@@ -101,7 +101,7 @@ impl SweepQueues {
     fn batches(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
         let (from, to) = feedback::batches();
         let mut expired = Vec::new();
-        for row in context.tx.rows(FEEDBACK, &from, &to).take(HELD) {
+        for row in context.tx.rows(FEEDBACK, &from, &to).take(MAX_SKIPPED) {
             let (tail, value) = row?;
             let batch = feedback::decode_batch(&value)?;
             let is_held = batch.lock.is_some_and(|lock| lock.is_valid(context.at));

@@ -1,4 +1,4 @@
-//! Rows with the same values become one.
+//! Grouping and aggregation.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -15,10 +15,10 @@ use crate::query::row::Row;
 /// Groups so far. Their number and their size are bounded.
 #[derive(Debug)]
 pub(in crate::query) struct Groups {
-    /// By the keys as JSON. Not iterated in its own order where that shows.
+    /// Keyed by the JSON group keys. Callers must not depend on iteration order.
     by_key: HashMap<Vec<Option<Vec<u8>>>, GroupRow>,
     keyed: bool,
-    /// Without keys everything is in it; with keys it stays as every group begins.
+    /// The single group without `GROUP BY`; otherwise the template for new groups.
     all: GroupRow,
     bytes: usize,
 }

@@ -1,4 +1,4 @@
-//! The first rows of an order.
+//! Top-N collection for `ORDER BY`.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -13,8 +13,8 @@ use crate::query::candidates::Candidate;
 use crate::query::row::Row;
 use crate::table::{PARTITION, TWIN, job};
 
-/// Looks at every row and keeps the places of the first ones behind a place. They are read again when
-/// all have been seen: most rows that are kept on the way are replaced.
+/// Keeps the first `limit` sort positions after `beyond`. Rows are reread and rendered only at the end, because most
+/// are evicted during the scan.
 #[derive(Debug)]
 pub(in crate::query) struct Ordered<'s> {
     first: BinaryHeap<Placed>,
@@ -25,7 +25,7 @@ pub(in crate::query) struct Ordered<'s> {
     more: bool,
 }
 
-/// A place that knows its order.
+/// A sort position with its directions, so that it can implement `Ord`.
 #[derive(Debug)]
 struct Placed {
     place: SortPlace,
@@ -109,7 +109,7 @@ impl<'s> Ordered<'s> {
 }
 
 impl SortPlace {
-    /// Which of two places comes first; `descending` says for each key whether its order is turned.
+    /// Compares two sort positions. `descending` has the direction of each key.
     pub fn compare(&self, other: &Self, descending: &[bool]) -> Ordering {
         let values = self.values.iter().zip(&other.values).zip(descending);
         for ((one, two), descending) in values {

@@ -8,7 +8,7 @@ use super::render_row;
 use crate::query::answer::{QueryFailure, QueryPart, QueryRow, QuerySlice, SortPlace};
 use crate::query::row::Row;
 
-/// The first ones that come, up to a number and a size.
+/// Collects rows up to a count and size limit.
 #[derive(Debug)]
 pub(in crate::query) struct Rows {
     rows: Vec<QueryRow>,

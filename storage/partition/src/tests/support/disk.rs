@@ -44,7 +44,7 @@ pub(crate) fn noise(mut seed: u64, length: usize) -> String {
     letters.collect()
 }
 
-/// Copies a database directory while background work may go on: again, until nothing moved meanwhile.
+/// Copies a live database directory, retrying until the manifest is unchanged during the copy.
 pub(super) fn copy_stable(from: &Path, to: &Path) {
     while !copy_once(from, to) {
         std::fs::remove_dir_all(to).unwrap();
@@ -62,7 +62,7 @@ fn copy_once(from: &Path, to: &Path) -> bool {
     manifest(from) == before
 }
 
-/// Name and length of the files that tell which others there are.
+/// Returns the names and lengths of the manifest files.
 fn manifest(dir: &Path) -> Vec<(String, u64)> {
     let mut files: Vec<_> = std::fs::read_dir(dir)
         .unwrap()

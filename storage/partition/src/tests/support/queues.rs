@@ -1,4 +1,4 @@
-//! Short words for what tests do with queues.
+//! Test helpers for queues.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::{
 };
 
 pub(in crate::tests) const NOBODY: ConnectionEpoch = ConnectionEpoch(0);
-/// How long tests hold what they lock, in milliseconds.
+/// The lock duration in tests, in milliseconds.
 pub(in crate::tests) const HOLD: u64 = 60_000;
 
 pub(in crate::tests) fn limits() -> QueueLimits {
@@ -29,7 +29,7 @@ pub(in crate::tests) fn limits() -> QueueLimits {
     }
 }
 
-/// A message whose id is its body, with feedback about everything.
+/// Returns a message whose id is its body, with feedback about everything.
 pub(in crate::tests) fn message(name: &str, body: &str) -> EnqueueMessage {
     let mut content: Event = event(body);
     content.set_system_property(SystemProperty::MessageId, body.to_owned());
@@ -44,7 +44,7 @@ pub(in crate::tests) fn hold(receiver: ConnectionEpoch, seed: u64) -> Hold {
     }
 }
 
-/// The token of a message that was just locked.
+/// Returns the token of a message that was just locked.
 pub(in crate::tests) fn token(locked: &Locked, index: usize) -> LockToken {
     locked.messages[index].1.lock.unwrap().token
 }
@@ -158,7 +158,7 @@ impl Replica {
         }
     }
 
-    /// All feedback that waits, as message id and status; it is taken.
+    /// Drains all pending feedback as message ids and statuses.
     pub(in crate::tests) fn told(&mut self) -> Vec<(String, FeedbackStatus)> {
         let mut told = Vec::new();
         while let Some((token, batch)) = self.feedback(Duration::ZERO) {
@@ -190,7 +190,7 @@ impl Replica {
         }
     }
 
-    /// The bodies that wait, in order.
+    /// Returns the bodies of the queued messages, in order.
     pub(in crate::tests) fn waiting(&self, name: &str) -> Vec<String> {
         let queue = self
             .reader()
@@ -202,7 +202,7 @@ impl Replica {
             .collect()
     }
 
-    /// The bodies and reasons of dead letters.
+    /// Returns the bodies and reasons of dead letters.
     pub(in crate::tests) fn letters(&self, name: &str) -> Vec<(String, FeedbackStatus)> {
         let letters = self
             .reader()
